@@ -265,7 +265,7 @@ func (a *accessTable) restore(leader string) {
 	for id := range a.nodes {
 		a.stop(id)
 	}
-	to := Refound{NodeID: "copy", DataDir: a.t.TempDir(), RaftAddress: "copy:1", APIAddress: "copy:2", Logger: testLogger()}
+	to := Restore{NodeID: "copy", DataDir: a.t.TempDir(), RaftAddress: "copy:1", APIAddress: "copy:2", Logger: testLogger()}
 	if _, err := to.Run(strings.NewReader(snapshot)); err != nil {
 		a.t.Fatalf("restore a backup with status %d: %v", status, err)
 	}

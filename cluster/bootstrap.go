@@ -163,7 +163,9 @@ func (n *Node) pollSeeds(ctx context.Context) (poll peerPoll, err error) {
 }
 
 // lacksCredential reports whether another node has not accepted this node's certificate.
-func lacksCredential(err error) bool { return subcode.Of(errorinfo.Of(err)) == subcode.TokenRequired }
+func lacksCredential(err error) bool {
+	return subcode.Of(errorinfo.ErrorInfo(err)) == subcode.TokenRequired
+}
 
 // prepareJoin has the leader of an existing cluster commit the removal of any former member with
 // this node's ID. The member list in a node's status is no proof of that, because a change in it

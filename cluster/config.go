@@ -138,7 +138,7 @@ type Config struct {
 	// StallTimeout stops the process when a single disk write takes that long; 10 s.
 	StallTimeout time.Duration
 	// StateCheckInterval is the pause between two comparisons of the replicas' state hashes while
-	// this node leads; 1 minute, at least 1 second. Negative disables them, as does Calm by default.
+	// this node leads; 1 minute, at least 1 second. Negative disables them, as does Reliable by default.
 	StateCheckInterval time.Duration
 
 	// WebhookAllow lists non-public networks to which webhooks may be delivered. By default,
@@ -185,11 +185,11 @@ type Config struct {
 	MemoryBytes int64
 	// CheckInvariants recomputes the state's invariants after every apply; for tests.
 	CheckInvariants bool
-	// Calm suspends liveness polling in tests that run under virtual time. It returns a channel
+	// Reliable suspends liveness polling in tests that run under virtual time. It returns a channel
 	// that is closed before any connection can fail or any node can stop, or nil if that may happen
 	// at any time. The node does not poll other members until the channel is closed. Default:
 	// always nil.
-	Calm func() <-chan struct{}
+	Reliable func() <-chan struct{}
 	// OnCommand is fsm.Options.OnCommand; for tests.
 	OnCommand func(*fsmpb.Command)
 	// AfterOperation and OnIncident are those of fsm.Options; for tests.
@@ -225,7 +225,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.LogBytes = cmp.Or(c.LogBytes, logstore.DefaultSizeLimit)
 	c.StallTimeout = cmp.Or(c.StallTimeout, 10*time.Second)
 	c.stateCheckBytes = cmp.Or(c.stateCheckBytes, stateCheckBytes)
-	if c.Calm == nil { // a test that sleeps for days of virtual time would run thousands of checks
+	if c.Reliable == nil { // a test that sleeps for days of virtual time would run thousands of checks
 		c.StateCheckInterval = cmp.Or(c.StateCheckInterval, DefaultStateCheckInterval)
 	}
 	c.Logger = cmp.Or(c.Logger, slog.Default())

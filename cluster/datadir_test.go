@@ -26,7 +26,7 @@ func fuzzFile(f *testing.F, name string, write func(vfs.FS) error, read func(*te
 	if err != nil {
 		f.Fatal(err)
 	}
-	fuzz.Batch{Seeds: [][]byte{seed}}.Fuzz(f, func(t *testing.T, content []byte) {
+	fuzz.FuzzBatch{Seeds: [][]byte{seed}}.Fuzz(f, func(t *testing.T, content []byte) {
 		if err := atomicfile.WriteFile(fs, "/", name, bytes.Clone(content)); err != nil {
 			t.Fatal(err)
 		}

@@ -12,7 +12,7 @@ import (
 func (n *Node) openDiskMonitor() {
 	n.disk = diskspace.Open(diskspace.Config{
 		NodeID: n.cfg.NodeID, FS: n.cfg.FS, DataDir: n.cfg.DataDir, Logger: n.logger, Ballast: n.cfg.Ballast,
-		Reclaim: n.cfg.Calm == nil, // a test may sleep for years of virtual time
+		Reclaim: n.cfg.Reliable == nil, // a test may sleep for years of virtual time
 	}, diskHost{n})
 }
 

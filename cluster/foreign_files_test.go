@@ -358,7 +358,7 @@ func TestRefound_RemovesOnlyWhatItCreated(t *testing.T) {
 		dir := t.TempDir()
 		files := filesNamed("notes.txt")
 		emptyBackup := onRead(func() { files.plant(t, vfs.Default, dir) })
-		restore := Refound{NodeID: "n1", DataDir: dir, Peers: peers, Logger: testLogger()}
+		restore := Restore{NodeID: "n1", DataDir: dir, Peers: peers, Logger: testLogger()}
 		if _, err := restore.Run(emptyBackup); err == nil {
 			t.Fatal("a broken backup was restored")
 		}

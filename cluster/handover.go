@@ -68,7 +68,7 @@ func (h *handover) polledSince(t time.Time) bool {
 
 // Run watches this node's terms as the leader until ctx is done.
 func (h *handover) Run(ctx context.Context) error {
-	for checks := 0; sleep(ctx.Done(), peerPollInterval); h.node.waitWhileCalm(ctx) {
+	for checks := 0; sleep(ctx.Done(), peerPollInterval); h.node.waitWhileReliable(ctx) {
 		checks++
 		if !h.leadsUncallable() {
 			checks = 0

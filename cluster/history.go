@@ -22,7 +22,7 @@ const (
 // openHistory loads the metrics history. It is only statistics, so the node starts without it too.
 func (n *Node) openHistory() {
 	n.history.Store = history.New()
-	if n.cfg.Calm != nil { // a test may sleep for years of virtual time
+	if n.cfg.Reliable != nil { // a test may sleep for years of virtual time
 		return
 	}
 	m := n.replica.Machine()
@@ -44,7 +44,7 @@ func (n *Node) openHistory() {
 
 // recordHistory adds to the metrics history until ctx is done, and saves it.
 func (n *Node) recordHistory(ctx context.Context) error {
-	if n.cfg.Calm != nil {
+	if n.cfg.Reliable != nil {
 		return nil
 	}
 	ticker := time.NewTicker(historyInterval)

@@ -95,7 +95,7 @@ func (i *instance) serve(ctx context.Context, term uint64) error {
 	n := i.node
 	pauser := diskspace.Pauser{Log: termLog{i.log, term}, Monitor: n.disk}
 	e, err := engine.New(engine.Config{
-		Log: pauser, Machine: n.replica.Machine(), Logger: n.logger, Time: n.clock, Calm: n.cfg.Calm,
+		Log: pauser, Machine: n.replica.Machine(), Logger: n.logger, Time: n.clock, Reliable: n.cfg.Reliable,
 		Intake: n.disk.RejectNewJobs, ResultIntake: n.disk.RejectResult,
 		NoGivingWay: n.cfg.NoGivingWay, StrictThrottling: n.cfg.StrictThrottling,
 	})

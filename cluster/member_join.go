@@ -40,7 +40,7 @@ func (n *Node) askToJoin(ctx context.Context, i *instance, found survey) error {
 	case err == nil:
 		n.logger.Info("joined the cluster", "through", through.address)
 		return n.changeIdentity(func(id *datadir.Identity) { id.Joining = false })
-	case found.leader != nil && subcode.Of(errorinfo.Of(err)) == subcode.NodeRemoved:
+	case found.leader != nil && subcode.Of(errorinfo.ErrorInfo(err)) == subcode.NodeRemoved:
 		return n.acceptRemoval(found.leader.NodeId)
 	case errors.Is(err, ErrMisfit):
 		return err

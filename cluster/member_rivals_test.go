@@ -24,7 +24,7 @@ func (w *wiredWorld) backUp(id string) string {
 // restoreAlone restores a stopped node as a cluster of its own, and starts it with its usual peers.
 func (w *wiredWorld) restoreAlone(id, snapshot string) *testNode {
 	w.t.Helper()
-	to := Refound{
+	to := Restore{
 		NodeID: id, DataDir: w.t.TempDir(), RaftAddress: id + ":1", APIAddress: id + ":2", Logger: testLogger(),
 	}
 	if _, err := to.Run(strings.NewReader(snapshot)); err != nil {

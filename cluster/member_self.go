@@ -46,7 +46,7 @@ func (n *Node) maintainMembership(ctx context.Context) error {
 			sleep(ctx.Done(), joinRetry)
 		} else {
 			sleep(ctx.Done(), membershipPollInterval)
-			n.waitWhileCalm(ctx)
+			n.waitWhileReliable(ctx)
 		}
 		if ctx.Err() != nil {
 			return nil

@@ -278,8 +278,8 @@ func (n *Node) openState() error {
 	started := time.Now()
 	options := fsm.Options{
 		Logger: n.logger, CacheBytes: n.cfg.CacheBytes, MemoryBytes: n.cfg.MemoryBytes, OpenTables: n.cfg.plan().Tables,
-		CheckInvariants: n.cfg.CheckInvariants, Still: n.cfg.Calm != nil,
-		LazyExpiry:     n.cfg.Calm == nil, // tests under virtual time can rely on the exact moment
+		CheckInvariants: n.cfg.CheckInvariants, Still: n.cfg.Reliable != nil,
+		LazyExpiry:     n.cfg.Reliable == nil, // tests under virtual time can rely on the exact moment
 		AfterOperation: n.cfg.AfterOperation, OnIncident: n.cfg.OnIncident, ConfirmIncidents: n.confirmIncidents,
 		OnCommand: n.cfg.OnCommand, OnFatal: n.fail, OnHash: n.onHash, OnRangeHash: n.onRangeHash, OnFull: n.noteWritesPending,
 		Sleep: time.Sleep, Uptime: func() time.Duration { return time.Since(started) }, Background: func(read func()) { go read() },
@@ -402,7 +402,7 @@ const flushInterval = time.Minute
 
 // flushPeriodically makes the state durable if nothing else has for flushInterval, until ctx is done.
 func (n *Node) flushPeriodically(ctx context.Context) error {
-	if n.cfg.Calm != nil { // a test may sleep for years of virtual time
+	if n.cfg.Reliable != nil { // a test may sleep for years of virtual time
 		return nil
 	}
 	var due uint64 // the applied index at the previous check
@@ -456,17 +456,17 @@ func (n *Node) LeaderAPI() (address string, known bool) {
 	return address, address != ""
 }
 
-// waitWhileCalm blocks while no connection can fail (see Config.Calm).
-func (n *Node) waitWhileCalm(ctx context.Context) { n.waitWhileCalmOr(ctx, nil) }
+// waitWhileReliable blocks while no connection can fail (see Config.Reliable).
+func (n *Node) waitWhileReliable(ctx context.Context) { n.waitWhileReliableOr(ctx, nil) }
 
-// waitWhileCalmOr is waitWhileCalm, but also returns when it receives from wake.
-func (n *Node) waitWhileCalmOr(ctx context.Context, wake <-chan struct{}) {
-	if n.cfg.Calm == nil {
+// waitWhileReliableOr is waitWhileReliable, but also returns when it receives from wake.
+func (n *Node) waitWhileReliableOr(ctx context.Context, wake <-chan struct{}) {
+	if n.cfg.Reliable == nil {
 		return
 	}
-	if calm := n.cfg.Calm(); calm != nil {
+	if reliable := n.cfg.Reliable(); reliable != nil {
 		select {
-		case <-calm:
+		case <-reliable:
 		case <-wake:
 		case <-ctx.Done():
 		}

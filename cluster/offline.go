@@ -23,8 +23,8 @@ type (
 	Replay = offline.Replay
 	// LogRecord is an entry of a node's log.
 	LogRecord = offline.LogRecord
-	// Refounded is the result of a restore.
-	Refounded = offline.Restored
+	// Restored is the result of a restore.
+	Restored = offline.Restored
 )
 
 // Errors of SkipEntry.
@@ -59,12 +59,12 @@ func SkipEntry(dataDir string, index uint64, timer string) error {
 // on a copy in scratch. Damage may cause ErrIncomplete, or an ExitError with ExitCorruption.
 func SnapshotOfDisk(
 	ctx context.Context, dataDir, scratch string, logger *slog.Logger, to io.Writer,
-) (fsm.Witness, error) {
+) (fsm.SnapshotMeta, error) {
 	return offline.SnapshotOfDisk(ctx, dataDir, scratch, logger, to)
 }
 
-// Refound restores a backup: it creates the data directories of a new cluster from a snapshot.
-type Refound struct {
+// Restore restores a backup: it creates the data directories of a new cluster from a snapshot.
+type Restore struct {
 	NodeID  string // as Config.NodeID
 	DataDir string // must be missing, empty, or left by an unfinished restore
 	// RaftAddress and APIAddress are the node's advertised addresses, with the defaults of Config.
@@ -85,7 +85,7 @@ type Refound struct {
 // Run creates the members' data directories from a snapshot. The cluster gets a new ID, so that
 // surviving members of the old one cannot mix with it. After an error or a crash, the directories
 // stay marked as unfinished: no node starts from them, and another Run replaces them.
-func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
+func (f Restore) Run(snapshot io.Reader) (done Restored, err error) {
 	restore, err := f.plan()
 	if err != nil {
 		return done, err
@@ -95,7 +95,7 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 
 // MarkUnfinished marks the directories as Run does first. Call it before fetching the snapshot, so
 // that no node starts an empty cluster in them if that fails.
-func (f Refound) MarkUnfinished() error {
+func (f Restore) MarkUnfinished() error {
 	restore, err := f.plan()
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func (f Refound) MarkUnfinished() error {
 }
 
 // plan fills in the defaults, and validates the members.
-func (f Refound) plan() (offline.Restore, error) {
+func (f Restore) plan() (offline.Restore, error) {
 	if f.OpenLogs == nil {
 		f.OpenLogs = WALLogs
 	}

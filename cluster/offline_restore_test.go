@@ -41,7 +41,7 @@ func TestRefound_IsFinishedOrVisiblyUnfinished(t *testing.T) {
 	}
 	for last, peers := range map[string][]Peer{".": nil, "n2": {{"n1", "a:1", "a:2"}, {"n2", "b:1", "b:2"}}} {
 		restore := func(dir string, advance func(*fsm.Machine) (time.Time, error)) error {
-			to := Refound{NodeID: "n1", DataDir: dir, Peers: peers, Logger: testLogger(), Advance: advance}
+			to := Restore{NodeID: "n1", DataDir: dir, Peers: peers, Logger: testLogger(), Advance: advance}
 			_, err := to.Run(bytes.NewReader(snapshot))
 			return err
 		}

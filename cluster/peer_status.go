@@ -183,7 +183,7 @@ func (n *Node) pollPeerStatuses(ctx context.Context) error {
 			_, leads := n.Leading()
 			skewed.logChanges(n.logger, n.cfg.NodeID, leads, n.clocksAhead())
 		}
-		n.waitWhileCalm(ctx)
+		n.waitWhileReliable(ctx)
 	}
 }
 

@@ -20,7 +20,7 @@ func (n *Node) indexRareKeys(ctx context.Context) error {
 		if err := n.Machine().Store.IndexRareKeys(ctx); err != nil {
 			n.logger.Debug("cannot index unfinished and failed jobs; will retry", "error", err.Error())
 		}
-		if n.cfg.Calm != nil { // a test may sleep for years of virtual time
+		if n.cfg.Reliable != nil { // a test may sleep for years of virtual time
 			return nil
 		}
 		select {

@@ -27,11 +27,11 @@ const (
 
 // zoneUpdater replicates the leader's time zone rules when they are newer than those in the state.
 type zoneUpdater struct {
-	engine        *engine.Engine
-	machine       *fsm.Machine
-	newest        func() zones.Database
-	logger        *slog.Logger
-	waitWhileCalm func(context.Context)
+	engine            *engine.Engine
+	machine           *fsm.Machine
+	newest            func() zones.Database
+	logger            *slog.Logger
+	waitWhileReliable func(context.Context)
 	// set after one scan per process for schedules from before version 2, whose rules the state may
 	// lack
 	scanned *atomic.Bool
@@ -42,7 +42,7 @@ func (i *instance) startZoneUpdater(ctx context.Context, e *engine.Engine) (stop
 	n := i.node
 	u := &zoneUpdater{
 		engine: e, machine: n.replica.Machine(), newest: n.cfg.zones, logger: n.logger,
-		waitWhileCalm: n.waitWhileCalm, scanned: &n.zonesScanned,
+		waitWhileReliable: n.waitWhileReliable, scanned: &n.zonesScanned,
 	}
 	return spawn(ctx, u.run)
 }
@@ -53,7 +53,7 @@ func (u *zoneUpdater) run(ctx context.Context) {
 			u.logger.Warn("cannot update time zone rules; schedules keep the current ones", "error", err)
 		}
 		sleep(ctx.Done(), zoneCheckInterval)
-		u.waitWhileCalm(ctx)
+		u.waitWhileReliable(ctx)
 	}
 }
 

@@ -214,7 +214,7 @@ func TestSecret_DroppingOneEndsStreamsButNoSession(t *testing.T) {
 		if len(ended) == 0 {
 			t.Fatal("the stream has outlived the secret")
 		}
-		if err := <-ended; errorinfo.Of(err).GetCode() != "NO_LEADER" {
+		if err := <-ended; errorinfo.ErrorInfo(err).GetCode() != "NO_LEADER" {
 			t.Errorf("got %v, want NO_LEADER, which every SDK retries", err)
 		}
 		_, err := w.status(client) // this response tells it to hang up

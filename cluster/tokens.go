@@ -23,13 +23,13 @@ type tokenNote struct {
 	overdue atomic.Bool   // the node has had the note but no tokens for two checks in a row
 	recheck chan struct{} // capacity 1: the state may have lost its last token
 
-	untilFirst context.Context // done once the note has been set; nil without Config.Calm
+	untilFirst context.Context // done once the note has been set; nil without Config.Reliable
 	noteFirst  context.CancelFunc
 }
 
 func newTokenNote(cfg Config) *tokenNote {
 	note := &tokenNote{recheck: make(chan struct{}, 1), noteFirst: func() {}}
-	if cfg.Calm != nil { // a test may sleep for years of virtual time
+	if cfg.Reliable != nil { // a test may sleep for years of virtual time
 		note.untilFirst, note.noteFirst = context.WithCancel(context.Background())
 	}
 	return note
@@ -84,7 +84,7 @@ func (n *Node) watchTokens(ctx context.Context) error {
 			return nil
 		case <-n.tokens.recheck:
 		case <-ticker.C:
-			n.waitWhileCalmOr(ctx, n.tokens.recheck)
+			n.waitWhileReliableOr(ctx, n.tokens.recheck)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func FuzzPartitionOf(f *testing.F) {
 			seeds = append(seeds, []byte(pointer+"\n"+doc))
 		}
 	}
-	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
+	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
 		pointer, text, _ := strings.Cut(string(b), "\n")
 		doc := []byte(text)
 		if !ValidPointer(pointer) {

@@ -60,10 +60,10 @@ type Config struct {
 	// ResultIntake returns why a worker must keep a large result for now, or nil. upload is set for a
 	// chunk of a blob, and unset for a result inside a report. Default: always accept.
 	ResultIntake func(upload bool) *fsm.Refusal
-	// Calm is for tests under virtual time. It returns a channel that is closed before any
+	// Reliable is for tests under virtual time. It returns a channel that is closed before any
 	// connection can fail, and until then the engine skips its liveness checks of workers. It
 	// returns nil if a connection may fail at any time, which is the default.
-	Calm func() <-chan struct{}
+	Reliable func() <-chan struct{}
 }
 
 func (c Config) withDefaults() Config {
@@ -81,8 +81,8 @@ func (c Config) withDefaults() Config {
 	if c.Time == nil {
 		c.Time = NewClock(ClockConfig{Wall: c.Clock, Logger: c.Logger})
 	}
-	if c.Calm == nil {
-		c.Calm = func() <-chan struct{} { return nil }
+	if c.Reliable == nil {
+		c.Reliable = func() <-chan struct{} { return nil }
 	}
 	if c.Intake == nil {
 		c.Intake = func() *fsm.Refusal { return nil }
@@ -148,7 +148,7 @@ type Engine struct {
 	doneC     chan outcome    // has room for every entry in flight, so a send never blocks
 	verifiedC chan error      // results of the rounds of ReadIndex; capacity 1, as one runs at a time
 	timer     *time.Timer     // the next liveness check or deadline
-	reliable  <-chan struct{} // the latest result of Config.Calm
+	reliable  <-chan struct{} // the latest result of Config.Reliable
 	due       dueTimes
 	sessions  sessions
 	watched   registry
@@ -266,7 +266,7 @@ func (e *Engine) receive() {
 // untilNext returns how long the loop may sleep if nothing happens.
 func (e *Engine) untilNext() time.Duration {
 	now, _ := e.cfg.Time.micros(e.cfg.Machine.TwoTimes())
-	e.reliable = e.cfg.Calm()
+	e.reliable = e.cfg.Reliable()
 	wait := e.due.wait(now, len(e.inFlight), e.reliable != nil)
 	if len(e.sessions.byID) > 0 && (e.reliable == nil || e.sessions.needsChecks()) {
 		wait = min(wait, e.sessions.untilCheck(e.mono()))

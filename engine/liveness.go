@@ -275,7 +275,7 @@ func (s *sessions) needsChecks() bool {
 //
 // A long gap between two checks means that this process was stopped or starved. The heartbeats of
 // that time are unread in socket buffers, so a session whose TTL is under twice the gap gets a new
-// TTL. If reliable is set (see Config.Calm), so does every session that has a stream.
+// TTL. If reliable is set (see Config.Reliable), so does every session that has a stream.
 func (s *sessions) expired(now time.Duration, reliable bool) (lost []*session) {
 	gap := now - s.lastCheck
 	s.lastCheck = now

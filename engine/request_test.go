@@ -21,7 +21,7 @@ func TestRequest_NoCommandIsProposedBeforeItsVersion(t *testing.T) {
 			gate    uint32
 			propose func() error
 		}{
-			{name: "a call", gate: fsm.VersionSteer, propose: func() error {
+			{name: "a call", gate: fsm.VersionManageJobs, propose: func() error {
 				_, _, err := w.eng.JobCommand(w.ctx(), pause)
 				return err
 			}},

@@ -59,7 +59,7 @@ func (b *progressBoard) expired(session uint64, now, gap time.Duration, held boo
 
 // loadTaskHeartbeats starts the heartbeat timeouts of the attempts that run at the start of a term.
 func (e *Engine) loadTaskHeartbeats(v *fsm.View) error {
-	all, err := v.Pulses()
+	all, err := v.Heartbeats()
 	if err != nil {
 		return err
 	}

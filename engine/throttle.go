@@ -58,7 +58,7 @@ func (e *Engine) classifyLanes() (quiet int) {
 	now := e.mono()
 	for _, all := range e.lanes {
 		for _, l := range all {
-			if noisy := !e.cfg.NoGivingWay && e.throttle.volumes.Loud(l.namespace, now); noisy != l.noisy {
+			if noisy := !e.cfg.NoGivingWay && e.throttle.volumes.Noisy(l.namespace, now); noisy != l.noisy {
 				e.inbox.setNoisy(l, noisy)
 			}
 			if l.noisy {
@@ -124,7 +124,7 @@ func (e *Engine) recordLatency(en *entry) {
 		e.throttle.inFlight--
 		e.throttle.turns.Piece(back, e.throttle.noisy > 0, e.overdue(back.Back))
 	case back.Units > 0:
-		e.throttle.turns.Calm(back)
+		e.throttle.turns.Quiet(back)
 	}
 }
 

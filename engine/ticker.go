@@ -53,7 +53,7 @@ type dueTimes struct {
 }
 
 // clockEvery is the longest interval between checks for a step of the wall time. reliableClockEvery
-// replaces it under Config.Calm, where no clock is stepped.
+// replaces it under Config.Reliable, where no clock is stepped.
 const (
 	clockEvery         = 5 * time.Second
 	reliableClockEvery = time.Hour

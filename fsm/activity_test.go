@@ -20,7 +20,7 @@ type monitor struct {
 
 // describe formats a summary without its times, which move with the wall clock.
 func describe(s *fsm.Summary) string {
-	return fmt.Sprint(s.Workflow, s.State, s.Whole, s.Errors, s.Partition, s.Routes, s.Doing)
+	return fmt.Sprint(s.Workflow, s.State, s.Whole, s.Errors, s.Partition, s.Routes, s.Steps)
 }
 
 func (o *monitor) check(t *rapid.T, m *fsm.Machine) {

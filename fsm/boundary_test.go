@@ -20,8 +20,8 @@ func TestFeatures_DoNotUseMachineFields(t *testing.T) {
 		}
 	}
 	anyField := `\.(` + strings.Join(fields, "|") + `)\b`
-	viaM, viaVariable := regexp.MustCompile(`\.M`+anyField), regexp.MustCompile(`\bm`+anyField)
-	isMachine := regexp.MustCompile(`\bm \*kernel\.Machine|\bm := \w+\.M\b`)
+	viaM, viaVariable := regexp.MustCompile(`\.(Env|Machine)`+anyField), regexp.MustCompile(`\bm`+anyField)
+	isMachine := regexp.MustCompile(`\bm \*kernel\.Machine|\bm := \w+\.(Env|Machine)\b`)
 	root, _ := filepath.Glob("*.go")
 	features, _ := filepath.Glob("*/*.go")
 	for _, name := range append(root, features...) {

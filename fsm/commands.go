@@ -41,10 +41,10 @@ var commands = []command{
 	row(deferrable, (*fsmpb.Command).GetRetryJob, retryJob),
 	row(deferrable, (*fsmpb.Command).GetStartJob, manage.StartJob).since(meta.VersionStartJob),
 	row(deferrable, (*fsmpb.Command).GetPurgeJob, manage.PurgeJob),
-	row(deferrable, (*fsmpb.Command).GetPauseJob, manage.PauseJob).since(meta.VersionSteer),
-	row(deferrable, (*fsmpb.Command).GetBindJob, manage.BindJob).since(meta.VersionSteer),
-	row(deferrable, (*fsmpb.Command).GetChangeInput, unique.ChangeInput).since(meta.VersionSteer),
-	row(inOrder, (*fsmpb.Command).GetSetMap, manage.SetMap).since(meta.VersionSteer),
+	row(deferrable, (*fsmpb.Command).GetPauseJob, manage.PauseJob).since(meta.VersionManageJobs),
+	row(deferrable, (*fsmpb.Command).GetBindJob, manage.BindJob).since(meta.VersionManageJobs),
+	row(deferrable, (*fsmpb.Command).GetChangeInput, unique.ChangeInput).since(meta.VersionManageJobs),
+	row(inOrder, (*fsmpb.Command).GetSetMap, manage.SetMap).since(meta.VersionManageJobs),
 
 	// Worker sessions.
 	row(inOrder, (*fsmpb.Command).GetOpenSession, journal.OpenSession),
@@ -65,7 +65,7 @@ var commands = []command{
 	row(inOrder, (*fsmpb.Command).GetTimeOutTask, worker.TimeOutTask),
 	row(inOrder, (*fsmpb.Command).GetSaveTask, worker.SaveTask),
 	row(deferrable, (*fsmpb.Command).GetWriteJournal, journal.Write).since(meta.VersionFunctions),
-	row(deferrable, (*fsmpb.Command).GetTellJob, worker.TellJob).since(meta.VersionSteer),
+	row(deferrable, (*fsmpb.Command).GetTellJob, worker.TellJob).since(meta.VersionManageJobs),
 	row(inOrder, (*fsmpb.Command).GetLogTask, tasklog.LogTask),
 	row(deferrable, (*fsmpb.Command).GetAppendStream, worker.AppendStream).since(meta.VersionStreams),
 
@@ -231,9 +231,9 @@ func (features) Run(t *txn.Tx, c *fsmpb.Command) (a txn.Answer, known bool) {
 	if cmd == nil {
 		return a, false
 	}
-	defaults := t.M.Declarations()
+	defaults := t.Env.Declarations()
 	t.WithPromptTimers(func() { a = cmd.run(t, c) })
-	if t.M.Declarations() != defaults {
+	if t.Env.Declarations() != defaults {
 		auditDefaults(t, c, a.Session, defaults)
 	}
 	if c.By != nil && a.Refusal == nil {

@@ -21,11 +21,11 @@ const maxAuditedDefaults = 1024
 // machine knows whether there is anything to record.
 func auditDefaults(t *txn.Tx, c *fsmpb.Command, session uint64, before *txn.Declarations) {
 	announcement := cmp.Or(c.GetOpenSession().GetAnnounce(), c.GetAnnounce())
-	by, s := announcement.GetBy(), t.M.Session(session)
+	by, s := announcement.GetBy(), t.Env.Session(session)
 	if by == nil || s == nil || !t.Since(meta.VersionScopedDefaults) {
 		return
 	}
-	after, queue := t.M.Declarations(), t.M.QueueByID(s.Slots[0].Queue).Name
+	after, queue := t.Env.Declarations(), t.Env.QueueByID(s.Slots[0].Queue).Name
 	var tasks strings.Builder
 	changed := 0
 	for _, k := range s.Kinds {

@@ -42,7 +42,7 @@ func dump(m *kernel.Machine) string {
 	}{{record.TagTimer, "timer"}, {record.TagWall, "wall timer"}, {record.TagHeld, "held timer"}} {
 		v.Disk.Scan([]byte{order.tag}, []byte{order.tag + 1}, func(k, _ []byte) bool {
 			due, d, ref := record.ParseTimer(k)
-			fmt.Fprintf(&b, "%s %d duty %d %s\n", order.name, due, d, view.RefText(ref))
+			fmt.Fprintf(&b, "%s %d kind %d %s\n", order.name, due, d, view.RefText(ref))
 			return true
 		})
 	}

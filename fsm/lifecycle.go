@@ -117,7 +117,7 @@ func (features) JobCreated(t *txn.Tx, j *job.Job) {
 	if replaced := manage.RecordFork(t, j); replaced != nil {
 		dead.EndUndone(t, replaced)
 	}
-	t.TallyIn(j)
+	t.AddUsage(j)
 	journal.JobCreated(t, j)
 	stream.JobCreated(t, j)
 	schedules.JobRuns(t, j)
@@ -310,7 +310,7 @@ func (features) JobReopened(t *txn.Tx, j *job.Job) {
 	if batches.Member(j) {
 		batches.JobReopened(t, j)
 	}
-	t.TallyIn(j)
+	t.AddUsage(j)
 	stream.JobReopened(t, j)
 	schedules.JobRuns(t, j)
 	undo.JobReopened(t, j)
@@ -381,7 +381,7 @@ func (features) CheckJob(c *kernel.Checker, j *job.Job) (held bool) {
 	children.For(c).CheckJob(j)
 	schedules.For(c).CheckJob(j)
 	tasklog.For(c).CheckJob(j)
-	stream.CheckJob(c.M.Stored(), j, c.Bad)
+	stream.CheckJob(c.Machine.Stored(), j, c.Bad)
 	signals.For(c).CheckJob(j)
 	journal.CheckJob(c, j)
 	return unique.For(c).CheckJob(j) || undo.For(c).CheckJob(j)
@@ -404,18 +404,18 @@ func (features) Check(c *kernel.Checker) {
 }
 
 // TimerSubject describes the subject of a timer that belongs to no job, for an incident report.
-func (features) TimerSubject(t *txn.Tx, d record.Duty, ref record.TaskRef) string {
+func (features) TimerSubject(t *txn.Tx, d record.TimerKind, ref record.TaskRef) string {
 	switch d {
-	case record.DutyTick, record.DutyRelease:
+	case record.TimerScheduledRun, record.TimerWaitingRun:
 		return schedules.Describe(t, schedules.ScheduleID(ref.Job))
-	case record.DutyNamespace:
+	case record.TimerDeleteNamespace:
 		return namespaces.Describe(t, ref.Shard)
-	case record.DutyBatch:
+	case record.TimerBatch:
 		return "batch " + ref.Job.String()
-	case record.DutyRedrive:
+	case record.TimerRedrive:
 		return "redrive " + ref.Job.String()
-	case record.DutyRetain, record.DutyPurgeQueue:
-		if queues := t.M.AllQueues(); ref.Step > 0 && int(ref.Step) < len(queues) {
+	case record.TimerRetention, record.TimerPurgeQueue:
+		if queues := t.Env.AllQueues(); ref.Step > 0 && int(ref.Step) < len(queues) {
 			return queues[ref.Step].Describe()
 		}
 	}

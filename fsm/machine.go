@@ -40,7 +40,7 @@ func Open(fs vfs.FS, dir string, o Options) (*Machine, error) {
 
 // Restore builds the state from a snapshot in the new directory dir, verifies it, makes it durable
 // and opens it. After an error, such as a full disk, it removes the directory.
-func Restore(fs vfs.FS, dir string, r io.Reader, o Options) (*Machine, Witness, error) {
+func Restore(fs vfs.FS, dir string, r io.Reader, o Options) (*Machine, SnapshotMeta, error) {
 	m, w, err := kernel.Restore(fs, dir, r, o, features{})
 	if err != nil {
 		return nil, w, err
@@ -49,7 +49,7 @@ func Restore(fs vfs.FS, dir string, r io.Reader, o Options) (*Machine, Witness, 
 }
 
 // RestoreSnapshot is like Restore, but closes the restored state.
-func RestoreSnapshot(fs vfs.FS, dir string, r io.Reader, o Options) (Witness, error) {
+func RestoreSnapshot(fs vfs.FS, dir string, r io.Reader, o Options) (SnapshotMeta, error) {
 	m, w, err := Restore(fs, dir, r, o)
 	if err != nil {
 		return w, err
@@ -133,7 +133,7 @@ func (m *Machine) Read(ctx context.Context, f func(*View) error) (err error) {
 	v := m.View()
 	defer v.Close()
 	defer record.Catch(&err) // for the queries that return no error
-	v.Disk.R.StopWith(ctx)
+	v.Disk.Store.StopWith(ctx)
 	return f(v)
 }
 

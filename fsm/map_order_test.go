@@ -110,7 +110,7 @@ func listPackages(t *testing.T, patterns ...string) ([]listedPackage, types.Impo
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{
 		"list", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles,DepOnly",
 	}, patterns...)...)
-	cmd.Env, cmd.Stderr = buildflags.Env(), t.Output()
+	cmd.Env, cmd.Stderr = buildflags.BuildEnv(), t.Output()
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)

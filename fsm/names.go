@@ -33,8 +33,8 @@ import (
 type (
 	// LogEntry is one committed entry of the replicated log.
 	LogEntry = txn.LogEntry
-	// Line is the in-memory status of a queue on this replica.
-	Line = kernel.Line
+	// QueueStats is the in-memory status of a queue on this replica.
+	QueueStats = kernel.QueueStats
 	// Options configure a Machine.
 	Options = txn.Options
 	// Result is the outcome of one log entry: an answer per command, and events for the engine.
@@ -55,8 +55,8 @@ type (
 	Finished = txn.Finished
 	// HashResult is the state hash at one index, asked for by a HashState command.
 	HashResult = txn.HashResult
-	// Witness is snapshot metadata: the last index and term, and the Raft configuration then.
-	Witness = kernel.Witness
+	// SnapshotMeta is snapshot metadata: the last index and term, and the Raft configuration then.
+	SnapshotMeta = kernel.SnapshotMeta
 	// Counters are the cluster's exact, replicated totals since its creation.
 	Counters = meta.Counters
 
@@ -73,8 +73,8 @@ type (
 	BulkView = dead.BulkView
 	// Holdup is what a job waits for in the end.
 	Holdup = view.Holdup
-	// KeyLine is a unique key for which due jobs wait.
-	KeyLine = view.KeyLine
+	// ContendedKey is a unique key for which due jobs wait.
+	ContendedKey = view.ContendedKey
 	// TaskLane names the tasks of a route that have one fairness key.
 	TaskLane = view.TaskLane
 	// SlotHolder is a running attempt that other work waits for.
@@ -117,10 +117,10 @@ type (
 	// NamespaceView is a namespace as users see it.
 	NamespaceView = namespaces.NamespaceView
 
-	// DeedFilter selects audit events.
-	DeedFilter = audit.Filter
-	// DeedPlace is a position in the audit log, for paging.
-	DeedPlace = audit.Place
+	// AuditFilter selects audit events.
+	AuditFilter = audit.Filter
+	// AuditPlace is a position in the audit log, for paging.
+	AuditPlace = audit.Place
 
 	// Tokens is an immutable set of the cluster's API tokens.
 	Tokens = tokens.Set
@@ -156,7 +156,7 @@ type (
 	// Candidate is a job that a filter examines.
 	Candidate = view.Candidate
 	// StepActivity is an activity of a step.
-	StepActivity = view.Doing
+	StepActivity = view.StepActivity
 	// RetryView is a task in its retry backoff.
 	RetryView = view.RetryView
 
@@ -172,8 +172,8 @@ type (
 	AttemptToken = view.AttemptToken
 	// AttemptFilter selects attempts of one job.
 	AttemptFilter = view.AttemptFilter
-	// Tally counts jobs and the bytes of their inputs and results.
-	Tally = view.Tally
+	// JobUsage counts jobs and the bytes of their inputs and results.
+	JobUsage = view.JobUsage
 	// Retention limits the finished jobs in one state. Zero fields mean the default age and no
 	// limit.
 	Retention = view.Retention
@@ -183,8 +183,8 @@ type (
 	JobView = view.JobView
 	// TaskError is an error and the task that returned it.
 	TaskError = view.TaskError
-	// Undoing is the state of a job's compensation.
-	Undoing = job.Compensation
+	// Compensation is the state of a job's compensation.
+	Compensation = job.Compensation
 	// HaltView describes why and where a job is paused.
 	HaltView = view.HaltView
 	// StepView is a step of a job as users see it.
@@ -238,7 +238,7 @@ const (
 	VersionConnected  = meta.VersionConnected
 	VersionStartJob   = meta.VersionStartJob
 	VersionRetryNow   = meta.VersionRetryNow
-	VersionSteer      = meta.VersionSteer
+	VersionManageJobs = meta.VersionManageJobs
 	VersionSignals    = meta.VersionSignals
 	VersionTokens     = meta.VersionTokens
 	VersionBounds     = meta.VersionBounds
@@ -360,7 +360,7 @@ func WithoutCommands(data []byte) ([]byte, error) {
 func ForBackup(data []byte) ([]byte, error) { return entry.ForBackup(data) }
 
 // WithoutTimer returns a log entry that first removes a timer. The timer is given as its key in
-// hex, as Machine.Doing reports it.
+// hex, as Machine.ApplyStatus reports it.
 func WithoutTimer(data []byte, timer string) ([]byte, error) {
 	return entry.WithoutTimer(data, timer)
 }

@@ -215,7 +215,7 @@ func TestQueueRules(t *testing.T) {
 		"a derived key follows the input": func(h *fsmtest.Harness) bool {
 			derived := func(job, input string) *fsmpb.Command {
 				return keyed(job, one, input, &fsmpb.Unique{
-					Derived: true, Key: inputkey.OfBytes([]byte(input)), ByValue: inputkey.OfValue([]byte(input)),
+					Derived: true, Key: inputkey.InputKeyOfBytes([]byte(input)), ByValue: inputkey.InputKeyOfValue([]byte(input)),
 				})
 			}
 			r := h.Apply(derived("a", `7`), fsmtest.ChangeInput(a, "", `8`), derived("b", `7`),
@@ -273,7 +273,7 @@ func TestQueueRules(t *testing.T) {
 			signal := fsmtest.Signal(record.JobID{}, "order-7", "once", `1`)
 			h.Apply(signal, wipe)
 			wait(h, 10)
-			return h.Count(record.TagLetter) == 0 && !h.Answer(signal).Existing
+			return h.Count(record.TagBufferedSignal) == 0 && !h.Answer(signal).Existing
 		},
 		"keep-latest waits for the child of a purged job": func(h *fsmtest.Harness) bool {
 			g := h.Apply(worker, keyed("a", parent, `1`, latest)).Grants[0]

@@ -42,7 +42,7 @@ func FuzzRestore(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	fuzz.Batch{Seeds: [][]byte{seed}, Mutations: 150, Memory: 32 << 20}.Fuzz(f, func(t *testing.T, snapshot []byte) {
+	fuzz.FuzzBatch{Seeds: [][]byte{seed}, Mutations: 150, Memory: 32 << 20}.Fuzz(f, func(t *testing.T, snapshot []byte) {
 		fs := vfs.NewMem()
 		got, err := restore(fs, snapshot)
 		if _, gone := fs.Stat("state"); err != nil && gone == nil {

@@ -24,7 +24,7 @@ func indexStuckAfter(t *txn.Tx, after record.TaskRef) {
 		manage.IndexStuck(t, j)
 	}
 	if len(page) == stuckScanPage {
-		t.Work += stuckScanWork
-		t.SetTimer(t.Now, record.DutyIndexStuck, record.TaskRef{Job: page[stuckScanPage-1].ID})
+		t.TimerWork += stuckScanWork
+		t.SetTimer(t.Now, record.TimerIndexStuck, record.TaskRef{Job: page[stuckScanPage-1].ID})
 	}
 }

@@ -35,124 +35,124 @@ type timerKind struct {
 	fire  func(t *txn.Tx, ref record.TaskRef)
 }
 
-// timerKinds lists all kinds of timers. record.Duty says what ref means for each. A timer of a kind
+// timerKinds lists all kinds of timers. record.TimerKind says what ref means for each. A timer of a kind
 // that has no row does nothing.
 var timerKinds = [math.MaxUint8 + 1]timerKind{
 	// Tasks and steps.
-	record.DutyTask:      {"retry timer", txn.OwnerStep, lease.FireRetry},
-	record.DutyAttempt:   {"attempt timeout", txn.OwnerStep, worker.FireAttemptTimeout},
-	record.DutyQueueWait: {"queue wait timeout", txn.OwnerStep, worker.FireQueueWait},
-	record.DutyCopies:    {"speculative execution timer", txn.OwnerStep, worker.FireSpeculation},
-	record.DutyStep:      {"delay timer", txn.OwnerStep, workflow.FireDelay},
-	record.DutyLate: {"signal timeout", txn.OwnerStep, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerBackoff:        {"retry timer", txn.OwnerStep, lease.FireRetry},
+	record.TimerAttemptTimeout: {"attempt timeout", txn.OwnerStep, worker.FireAttemptTimeout},
+	record.TimerQueueTimeout:   {"queue wait timeout", txn.OwnerStep, worker.FireQueueWait},
+	record.TimerSpeculation:    {"speculative execution timer", txn.OwnerStep, worker.FireSpeculation},
+	record.TimerStepDelay:      {"delay timer", txn.OwnerStep, workflow.FireDelay},
+	record.TimerSignalTimeout: {"signal timeout", txn.OwnerStep, func(t *txn.Tx, ref record.TaskRef) {
 		if !journal.FireDue(t, ref) {
 			signals.FireLate(t, ref)
 		}
 	}},
 
 	// Jobs.
-	record.DutyStart: {"start timer", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerStartJob: {"start timer", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
 		workflow.FireStart(t, ref.Job)
 	}},
-	record.DutyBegin: {"start timer", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerDeferredSteps: {"start timer", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
 		workflow.ContinueDeferred(t, ref.Job)
 	}},
-	record.DutyUndo: {"start timer", txn.OwnerJob, undo.Fire},
-	record.DutyStartBy: {"job timeout", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerCompensation: {"start timer", txn.OwnerJob, undo.Fire},
+	record.TimerStartDeadline: {"job timeout", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
 		workflow.FireStartBy(t, ref.Job)
 	}},
-	record.DutyJobLimit: {"job timeout", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerJobTimeout: {"job timeout", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
 		workflow.FireJobTimeout(t, ref.Job)
 	}},
-	record.DutyMany: {"child job timer", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerChildJobs: {"child job timer", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
 		if !journal.Advance(t, ref) {
 			children.FireMany(t, ref)
 		}
 	}},
-	record.DutyBind: {"child job timer", txn.OwnerJob, manage.FirePin},
-	record.DutySignals: {"signal delivery timer", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerPinChildren: {"child job timer", txn.OwnerJob, manage.FirePin},
+	record.TimerJobSignals: {"signal delivery timer", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
 		signals.FireSignals(t, ref.Job)
 	}},
-	record.DutyKeyTurn: {"start timer", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerKeyTurn: {"start timer", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
 		unique.FireTurn(t, ref.Job)
 	}},
-	record.DutyPurge: {"purge timer", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerPurgeJob: {"purge timer", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
 		manage.FirePurge(t, ref.Job)
 	}},
-	record.DutyRecount: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerRecount: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		children.FireRecount(t, ref.Job)
 	}},
-	record.DutyIndexStuck: {"timer", txn.OwnerOther, indexStuckAfter},
-	record.DutyOffer:      {"timer", txn.OwnerOther, journal.FireOffers},
+	record.TimerIndexStuck:     {"timer", txn.OwnerOther, indexStuckAfter},
+	record.TimerOfferFunctions: {"timer", txn.OwnerOther, journal.FireOffers},
 
 	// Keys and uploads.
-	record.DutyUserKey: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerIdempotencyKey: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		submit.FireKeyExpiry(t, record.KeyHash(ref.Job))
 	}},
-	record.DutyUnique: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerUniqueKey: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		unique.PeriodOver(t, record.KeyHash(ref.Job), canceling)
 	}},
-	record.DutyBlob: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerUnusedUpload: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		payload.DropBlob(t, record.BlobID(ref.Job))
 	}},
 
 	// Signals.
-	record.DutyLetter: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
-		signals.FireLetter(t, record.KeyHash(ref.Job), ref.Shard)
+	record.TimerBufferedSignal: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+		signals.ExpireBuffered(t, record.KeyHash(ref.Job), ref.Shard)
 	}},
-	record.DutySubject: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerSubjectSignals: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		signals.FireSubject(t, record.KeyHash(ref.Job))
 	}},
-	record.DutySignalKey: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerSignalKey: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		signals.FireKey(t, record.KeyHash(ref.Job))
 	}},
-	record.DutyRequest: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerRequest: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		signals.FireRequest(t, record.KeyHash(ref.Job))
 	}},
 
 	// Queues.
-	record.DutyRetain: {"retention timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
-		queues.FireRetain(t, t.M.QueueByID(ref.Step), record.JobState(ref.Shard))
+	record.TimerRetention: {"retention timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+		queues.FireRetain(t, t.Env.QueueByID(ref.Step), record.JobState(ref.Shard))
 	}},
-	record.DutyNeeded: {"retention timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerRetentionExemption: {"retention timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		queues.FireNeeded(t, ref.Job)
 	}},
-	record.DutyPurgeQueue: {"queue purge timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
-		queues.FirePurgeQueue(t, t.M.QueueByID(ref.Step))
+	record.TimerPurgeQueue: {"queue purge timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+		queues.FirePurgeQueue(t, t.Env.QueueByID(ref.Step))
 	}},
 
 	// Schedules.
-	record.DutyTick: {"schedule timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerScheduledRun: {"schedule timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		schedules.FireTick(t, schedules.ScheduleID(ref.Job))
 	}},
-	record.DutyRelease: {"schedule timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerWaitingRun: {"schedule timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		schedules.FireRelease(t, schedules.ScheduleID(ref.Job))
 	}},
-	record.DutySetBack: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerClockSetBack: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		schedules.FireSetBack(t, schedules.ScheduleID(ref.Job))
 	}},
-	record.DutyZones: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerZones: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		schedules.FireZones(t, schedules.ScheduleID(ref.Job), ref.Step == 1)
 	}},
 
 	// Other features.
-	record.DutyBatch: {"batch timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerBatch: {"batch timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		batches.FireBatch(t, ref.Job)
 	}},
-	record.DutyRedrive: {"redrive timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerRedrive: {"redrive timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		dead.FireRedrive(t, dead.RedriveID(ref.Job), redriveWaits)
 	}},
-	record.DutyReceipt: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerReceipt: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		webhooks.FireReceipt(t, ref.Job)
 	}},
-	record.DutyDeed: {"timer", txn.OwnerOther, audit.FireDeed},
-	record.DutyNamespace: {"namespace deletion timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
+	record.TimerAuditEvent: {"timer", txn.OwnerOther, audit.ExpireEvent},
+	record.TimerDeleteNamespace: {"namespace deletion timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		namespaces.FireNamespace(t, ref.Shard)
 	}},
 }
 
 // Fire runs a timer that is due.
-func (features) Fire(t *txn.Tx, d record.Duty, ref record.TaskRef) {
+func (features) Fire(t *txn.Tx, d record.TimerKind, ref record.TaskRef) {
 	if fire := timerKinds[d].fire; fire != nil {
 		t.WithPromptTimers(func() { fire(t, ref) })
 	}
@@ -160,6 +160,6 @@ func (features) Fire(t *txn.Tx, d record.Duty, ref record.TaskRef) {
 
 // DescribeTimer returns the name under which incidents store a timer kind, and whether the timer
 // belongs to a step, a job or neither.
-func (features) DescribeTimer(d record.Duty) (name string, owner txn.TimerOwner) {
+func (features) DescribeTimer(d record.TimerKind) (name string, owner txn.TimerOwner) {
 	return cmp.Or(timerKinds[d].name, "timer"), timerKinds[d].owner
 }

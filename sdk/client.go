@@ -305,7 +305,7 @@ func FromEnv() ClientConfig {
 	cfg := ClientConfig{Certificates: os.Getenv(certificatesVariable), Token: os.Getenv(tokenVariable), WorkerToken: os.Getenv(workerTokenVariable)}
 	list := os.Getenv(addressVariable)
 	if name := os.Getenv(contextVariable); list == "" && name != "" {
-		file, err := contexts.Read()
+		file, err := contexts.ReadContexts()
 		if err == nil {
 			var kept contexts.Context
 			if kept, err = file.Get(name); err == nil {

@@ -222,8 +222,8 @@ func FuzzUnseal(f *testing.F) {
 		f.Fatal(err)
 	}
 	sealed := string(one)
-	seeds := fuzz.Texts(sealed, `[null,[`+sealed+`],{"value":`+sealed+`,"b":{}}]`, strings.TrimSuffix(sealed, "}")+`,"$at":"/a/1"}`)
-	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
+	seeds := fuzz.FuzzSeeds(sealed, `[null,[`+sealed+`],{"value":`+sealed+`,"b":{}}]`, strings.TrimSuffix(sealed, "}")+`,"$at":"/a/1"}`)
+	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
 		plain, err := c.unseal(doc)
 		if !errors.Is(err, ErrSealed) && (err != nil || (json.Valid(doc) && !json.Valid(plain))) {
 			t.Fatalf("%q, %v", plain, err)

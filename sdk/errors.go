@@ -248,7 +248,7 @@ func wireError(err error) error {
 	if !errors.As(err, &ce) {
 		return err
 	}
-	if info := errorinfo.Of(ce); info != nil {
+	if info := errorinfo.ErrorInfo(ce); info != nil {
 		return apiError(info)
 	}
 	switch ce.Code() {

@@ -329,8 +329,8 @@ func uniqueOption(u *apiv1.Unique, bad bool) SubmitOption {
 // output for the same input may vary.
 func (s *submitSettings) deriveUnique(input []byte) {
 	if u := s.job.Options.GetUnique(); u != nil && u.Key == "" {
-		u.Key = inputkey.OfBytes(input)
-		u.ByValue = inputkey.OfValue(input)
+		u.Key = inputkey.InputKeyOfBytes(input)
+		u.ByValue = inputkey.InputKeyOfValue(input)
 		u.Derived = true
 	}
 }

@@ -233,7 +233,7 @@ func TestNewTask_MistakesPanic(t *testing.T) {
 func TestMistakes_DoNotCompile(t *testing.T) {
 	const file = "testdata/mistakes/mistakes.go"
 	build := exec.Command("go", "build", "-gcflags=-e", "./testdata/mistakes")
-	build.Env = buildflags.Env()
+	build.Env = buildflags.BuildEnv()
 	out, err := build.CombinedOutput()
 	if err == nil {
 		t.Fatal("the file compiles")

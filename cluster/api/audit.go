@@ -45,11 +45,11 @@ func listAudit(v *fsm.View, q *apiv1.ListAuditRequest) (*apiv1.ListAuditResponse
 	if err != nil {
 		return nil, err
 	}
-	f := fsm.DeedFilter{
+	f := fsm.AuditFilter{
 		Namespace: q.GetNamespace(), Who: q.GetWho(), Call: q.GetCall(), Text: q.GetText(), SinceMS: q.GetSinceMs(),
 		UntilMS: q.GetUntilMs(),
 	}
-	all, next, err := v.Deeds(f, after, size)
+	all, next, err := v.AuditEvents(f, after, size)
 	if err != nil {
 		return nil, err
 	}
@@ -59,13 +59,13 @@ func listAudit(v *fsm.View, q *apiv1.ListAuditRequest) (*apiv1.ListAuditResponse
 			AtMs: d.AtMS, Who: d.Who, Certificate: d.Certificate, From: d.From, Call: d.Call, Namespace: d.Namespace, What: d.What,
 		})
 	}
-	if next != (fsm.DeedPlace{}) {
+	if next != (fsm.AuditPlace{}) {
 		res.NextPageToken = fmt.Sprintf("%d.%d", next.Index, next.Pos)
 	}
 	return res, nil
 }
 
-func auditToken(token string) (after fsm.DeedPlace, err error) {
+func auditToken(token string) (after fsm.AuditPlace, err error) {
 	_, err = fmt.Sscanf(token, "%d.%d", &after.Index, &after.Pos)
 	return after, err
 }

@@ -141,7 +141,7 @@ func TestInstants_SecondsAreRefused(t *testing.T) {
 // key of the bytes.
 func TestUniqueOf_DerivedKeys(t *testing.T) {
 	const doc, other = `{"b":2.0, "a":"&"}`, `{"a":"\u0026","b":2}`
-	bytes, value := inputkey.OfBytes([]byte(doc)), inputkey.OfBytes([]byte(other))
+	bytes, value := inputkey.InputKeyOfBytes([]byte(doc)), inputkey.InputKeyOfBytes([]byte(other))
 	inline := &fsmpb.Value{Inline: []byte(doc)}
 	blob := &fsmpb.Value{Blob: &fsmpb.Blob{Sha256: []byte{0xab}}}
 	for name, c := range map[string]struct {

@@ -47,7 +47,7 @@ func FuzzEdge(f *testing.F) {
 	}
 	f.Cleanup(func() { _ = machine.Close() })
 	s := &server{graphs: newGraphCache(), host: &testHost{m: machine}}
-	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
+	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
 		var work apiv1.WorkRequest
 		if proto.Unmarshal(b, &work) == nil {
 			if work.GetHello() != nil {
@@ -117,7 +117,7 @@ func FuzzCalls(f *testing.F) {
 		calls = append(calls, m)
 	}
 	handler := New(w.leader, Config{IgnoreTokens: true, Logger: slog.New(slog.DiscardHandler)})
-	fuzz.Batch{Seeds: seeds, Memory: 64 << 20}.Fuzz(f, func(t *testing.T, b []byte) {
+	fuzz.FuzzBatch{Seeds: seeds, Memory: 64 << 20}.Fuzz(f, func(t *testing.T, b []byte) {
 		if len(b) == 0 {
 			return
 		}
@@ -171,8 +171,8 @@ func fillIn(m protoreflect.Message, job string, graph []byte, numbers bool) {
 
 // The body of a webhook is either rejected with a reason or valid as a job's input.
 func FuzzPayloadOf(f *testing.F) {
-	fuzz.Batch{
-		Seeds: fuzz.Texts("\ufeff{\"type\":\"paid\",\n\"who\":[\"Zo\u00eb \ufffd\",1.5]}", "payload=%7B%7D"),
+	fuzz.FuzzBatch{
+		Seeds: fuzz.FuzzSeeds("\ufeff{\"type\":\"paid\",\n\"who\":[\"Zo\u00eb \ufffd\",1.5]}", "payload=%7B%7D"),
 	}.Fuzz(f, func(t *testing.T, body []byte) {
 		doc, err := inbound.ParsePayload(http.Header{}, body)
 		checkTranslated(t, &apiv1.Job{Key: string(doc)}, err) // only UTF-8 can be written as a text

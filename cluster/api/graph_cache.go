@@ -65,9 +65,9 @@ func (c *graphCache) check(graph []byte) error {
 	if err := fsm.CheckGraphLists(graph); err != nil {
 		v.err = convert.Invalid("the graph is not right: %v", err)
 	} else if g, err := dag.Decode(graph); err != nil {
-		v.err = convert.Invalid("the graph is not right: %s%s", fmt.Sprintf("%.4096s", wording.Error(err)), plainjson.Meant(err))
+		v.err = convert.Invalid("the graph is not right: %s%s", fmt.Sprintf("%.4096s", wording.Error(err)), plainjson.SuggestField(err))
 	} else {
-		needs := offers.Of(g)
+		needs := offers.NeedsOf(g)
 		v.needs = slices.Clone(needs[:min(len(needs), needsMax)])
 		queues, open := g.Reach()
 		v.name, v.queues, v.open = g.Name, queues, open != ""

@@ -17,7 +17,7 @@ import (
 const needsUpgrade = " requires a finished cluster upgrade: run `fanfold cluster upgrade finish`"
 
 // controlledJob is jobIn followed by requireJobControl. It serves forking and pinning, which read
-// before they propose. It checks fsm.VersionSteer only, so a new command must not use it.
+// before they propose. It checks fsm.VersionManageJobs only, so a new command must not use it.
 func (s *server) controlledJob(id, namespace string) (fsm.JobID, error) {
 	job, err := s.jobIn(id, namespace)
 	if err == nil {
@@ -28,7 +28,7 @@ func (s *server) controlledJob(id, namespace string) (fsm.JobID, error) {
 
 // requireJobControl rejects a call until the cluster's version supports pausing and changing jobs.
 func (s *server) requireJobControl() error {
-	return s.requireVersion(fsm.VersionSteer, "pausing or changing a job"+needsUpgrade)
+	return s.requireVersion(fsm.VersionManageJobs, "pausing or changing a job"+needsUpgrade)
 }
 
 var _ = declare("CancelJob", policy{roles: authz.Submit, scope: authz.Namespace, audit: true, queues: singleJob})

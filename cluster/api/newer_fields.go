@@ -64,7 +64,7 @@ func (s *server) leaderVersion(ctx context.Context) (uint32, error) {
 		return status.GetClusterVersion(), nil
 	case connect.CodeOf(err) == connect.CodePermissionDenied:
 		return s.host.Machine().Version(), nil
-	case errorinfo.Of(err).GetCode() == convert.CodeOutcomeUnknown: // the caller's request was not sent
+	case errorinfo.ErrorInfo(err).GetCode() == convert.CodeOutcomeUnknown: // the caller's request was not sent
 		return 0, wireError(&apiv1.ErrorInfo{
 			Code: convert.CodeNoLeader, RetryAfterMs: noLeaderRetryMS, Message: "the leader is unreachable; try again",
 		})

@@ -122,7 +122,7 @@ var fieldGates = map[string]uint32{
 	"WebhookSource.about":                 fsm.VersionSignals,
 	"CreateTokenRequest.namespaces":       fsm.VersionBounds,
 	"CreateTokenRequest.queues":           fsm.VersionBounds,
-	"Hello.version":                       fsm.VersionSteer,
+	"Hello.version":                       fsm.VersionManageJobs,
 	"Hello.isolate":                       fsm.VersionAnnounce,
 	"TaskKind.defaults":                   fsm.VersionAnnounce,
 	"SendSignalRequest.request":           fsm.VersionRequests,

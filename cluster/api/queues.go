@@ -142,7 +142,7 @@ func (s *server) GetQueue(ctx context.Context, req *apiv1.GetQueueRequest) (*api
 // addWaits fills in how long the oldest task of each queue has waited, and how many tasks wait for
 // isolation.
 func (s *server) addWaits(queues ...*apiv1.Queue) {
-	now, since := s.host.Status().ElapsedMS, map[[2]string]fsm.Line{}
+	now, since := s.host.Status().ElapsedMS, map[[2]string]fsm.QueueStats{}
 	for _, l := range s.host.Machine().Lines() {
 		since[[2]string{l.Namespace, l.Name}] = l
 	}

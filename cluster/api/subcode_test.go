@@ -39,12 +39,12 @@ func TestErrors_HaveSubcodesAlsoThroughAFollower(t *testing.T) {
 
 	unknown := ulid.Make().String()
 	_, err := w.other.GetJob(t.Context(), &apiv1.GetJobRequest{Id: unknown})
-	want(errorinfo.Of(err), subcode.UnknownJob, "")
+	want(errorinfo.ErrorInfo(err), subcode.UnknownJob, "")
 	signal := &apiv1.SendSignalRequest{Id: unknown, Name: "s", Value: []byte("1")}
 	_, err = w.other.SendSignal(t.Context(), signal)
-	want(errorinfo.Of(err), subcode.UnknownJob, "")
+	want(errorinfo.ErrorInfo(err), subcode.UnknownJob, "")
 	_, err = w.other.GetBatch(t.Context(), &apiv1.GetBatchRequest{Id: unknown})
-	want(errorinfo.Of(err), subcode.UnknownBatch, "")
+	want(errorinfo.ErrorInfo(err), subcode.UnknownBatch, "")
 	_, err = w.other.ListJobs(t.Context(), &apiv1.ListJobsRequest{PageSize: 1 << 20})
-	want(errorinfo.Of(err), subcode.PageSize, "")
+	want(errorinfo.ErrorInfo(err), subcode.PageSize, "")
 }

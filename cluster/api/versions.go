@@ -154,7 +154,7 @@ func listVersions(v *fsm.View, q *apiv1.ListVersionsRequest) (*apiv1.ListVersion
 			of = slices.DeleteFunc(slices.Clone(workers), func(w *apiv1.Worker) bool { return w.GetVersion() != u.Version })
 		}
 		takes := make(map[uint64]bool)
-		for _, need := range offers.Of(u.Graph) {
+		for _, need := range offers.NeedsOf(u.Graph) {
 			if need.Missing(of) != "" && !slices.Contains(status.Missing, need.Task) {
 				status.Missing = append(status.Missing, need.Task)
 			}

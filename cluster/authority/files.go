@@ -31,7 +31,7 @@ func writeKey(path string, key *ecdsa.PrivateKey) error {
 
 // writeFile replaces a file atomically, because a running process may read it at any time.
 func writeFile(path string, content []byte, mode os.FileMode) error {
-	return syncfile.Write(path, "."+filepath.Base(path)+"-*", content, mode)
+	return syncfile.Replace(path, "."+filepath.Base(path)+"-*", content, mode)
 }
 
 func readKey(path string) (*ecdsa.PrivateKey, error) {

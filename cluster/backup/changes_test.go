@@ -54,7 +54,7 @@ func TestKey_FilesThatShareItAreEncryptedEachByItsOwn(t *testing.T) {
 }
 
 func FuzzReadChanges(f *testing.F) {
-	fuzz.Batch{Seeds: fuzz.Texts(twoChanges)}.Fuzz(f, func(t *testing.T, in []byte) {
+	fuzz.FuzzBatch{Seeds: fuzz.FuzzSeeds(twoChanges)}.Fuzz(f, func(t *testing.T, in []byte) {
 		all, err := ReadChanges(bytes.NewReader(in), 7)
 		var out []byte
 		for _, c := range all {

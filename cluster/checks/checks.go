@@ -26,30 +26,30 @@ const (
 	Fail = "bad"
 )
 
-// Node checks the node that has given its status, which may be nil.
-func Node(s *apiv1.ClusterStatusResponse) []Check {
+// NodeChecks checks the node that has given its status, which may be nil.
+func NodeChecks(s *apiv1.ClusterStatusResponse) []Check {
 	return slices.Concat(secondCluster(s), stateHashes(s), nodeDisk(s), nodeSync(s), streams(s))
 }
 
-// Cluster checks the cluster as one node sees it. It skips the members in foreign, which belong to
+// ClusterChecks checks the cluster as one node sees it. It skips the members in foreign, which belong to
 // another cluster.
-func Cluster(s *apiv1.ClusterStatusResponse, foreign []string) []Check {
+func ClusterChecks(s *apiv1.ClusterStatusResponse, foreign []string) []Check {
 	return slices.Concat(intake(s), members(s, foreign), protection(s), incidents(s), sharedLimits(s), expiry(s))
 }
 
-// Code is the code of the problems that checks find.
-const Code = "CLUSTER"
+// ClusterProblemCode is the code of the problems that checks find.
+const ClusterProblemCode = "CLUSTER"
 
 // WithProblems adds what the checks of a node and its cluster find to the problems of a namespace,
 // and keeps the severe ones first.
 func WithProblems(s *apiv1.ClusterStatusResponse, ofNamespace []*apiv1.Problem) []*apiv1.Problem {
 	var severe, mild []*apiv1.Problem
-	for _, c := range append(Cluster(s, nil), Node(s)...) {
+	for _, c := range append(ClusterChecks(s, nil), NodeChecks(s)...) {
 		if c.Result == Pass {
 			continue
 		}
 		p := &apiv1.Problem{
-			Code: Code, Severe: c.Result == Fail, Title: c.Title,
+			Code: ClusterProblemCode, Severe: c.Result == Fail, Title: c.Title,
 			Evidence: sentence(c.About + ": " + c.Says), Advice: sentence(c.Next), Command: "fanfold doctor",
 		}
 		if p.Severe {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 func TestChecks_ComparesDiskUseWithStoredJobs(t *testing.T) {
@@ -122,7 +122,7 @@ func TestChecks_ReportsWhoStartsASecondCluster(t *testing.T) {
 	} {
 		got := ""
 		status := &apiv1.ClusterStatusResponse{Safeguards: c.node, Nodes: make([]*apiv1.Node, c.members)}
-		for _, f := range Node(status) {
+		for _, f := range NodeChecks(status) {
 			got += f.Result
 		}
 		if got != c.want {

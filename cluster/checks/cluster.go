@@ -86,7 +86,7 @@ func members(s *apiv1.ClusterStatusResponse, foreign []string) []Check {
 				fmt.Sprintf("%s and %d log entries behind", humanize.Millis(n.GetStalledMs()), n.GetBehind()),
 				"check its network and its disk, and read its log: a large snapshot takes minutes; " +
 					"if its disk has no room for one, then " + rejoin})
-		case n.GetBehind() > glance.BehindMax:
+		case n.GetBehind() > glance.MaxBehind:
 			all = append(all, Check{about, Warn, node + " is lagging", fmt.Sprintf("%d log entries behind", n.GetBehind()),
 				"it will catch up unless its disk is too slow: run fanfold doctor --data DIR on its machine"})
 		}

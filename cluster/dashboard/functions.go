@@ -36,7 +36,7 @@ var functions = template.FuncMap{
 	"sumSlots":  sumSlots,
 	"bulk":      func(do string) string { return bulks[do].Button },
 	"unsigned":  func(n int64) uint64 { return uint64(max(n, 0)) },
-	"taskName":  glance.Task,
+	"taskName":  glance.TaskName,
 	"activity":  jobtree.StateOf,
 	"look":      jobtree.LookOf,
 	"arrows":    func() []string { return drawing.ArrowClasses },
@@ -62,8 +62,8 @@ var functions = template.FuncMap{
 	"level":      func(l int32) string { return fmt.Sprintf("%-5s", slog.Level(l)) },
 	// indent keeps the further lines of a log entry from passing for entries of their own.
 	"indent": strings.NewReplacer("\r\n", "\n    ", "\r", "\n    ", "\n", "\n    ").Replace,
-	"state":  glance.State,
-	"shard":  glance.Shard,
+	"state":  glance.JobState,
+	"shard":  glance.ShardName,
 	"lower":  strings.ToLower,
 	"are": func(jobs uint64) string {
 		if jobs == 1 {

@@ -83,7 +83,7 @@ func (d *dashboard) describeFailure(ctx context.Context, row *jobRow) {
 			row.Attempt = d.lastAttempt(ctx, row.JobStatus, failure)
 		}
 	case "map", "fold":
-		row.FailedStep = step.GetName() + "[" + glance.Shard(failure.GetShard()) + "]"
+		row.FailedStep = step.GetName() + "[" + glance.ShardName(failure.GetShard()) + "]"
 		row.Attempt = d.lastAttempt(ctx, row.JobStatus, failure)
 	}
 }

@@ -57,7 +57,7 @@ func (d *dashboard) limits(ctx context.Context, q url.Values, state *pageState) 
 	request := &apiv1.ListWorkersRequest{Namespace: q.Get("namespace"), Consistency: stale}
 	if workers, err := call(ctx, d.api.ListWorkers, request); err == nil {
 		for i, row := range first(rows).Rows {
-			rows[i].Note = offers.Unmatched(row.GetLimit(), workers.GetWorkers())
+			rows[i].Note = offers.UnmatchedLimit(row.GetLimit(), workers.GetWorkers())
 		}
 	}
 	return first(rows), err

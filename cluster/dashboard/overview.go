@@ -87,7 +87,7 @@ func (d *dashboard) overview(ctx context.Context, q url.Values, state *pageState
 		return nil, err
 	}
 	v := &overviewView{
-		Status: s, Reached: glance.Reached(s.GetNodes()), Rates: d.rates.next(s.GetCounters()), Queues: glance.Fullest(queues.GetQueues()),
+		Status: s, Reached: glance.ReachedNodes(s.GetNodes()), Rates: d.rates.next(s.GetCounters()), Queues: glance.FullestQueues(queues.GetQueues()),
 		Workers: len(workers), NewestFailures: dead.GetJobs(),
 	}
 	if v.Counts, err = d.counts(ctx, filter{Namespace: ns, State: "none"}, "TASK"); err != nil {

@@ -43,7 +43,7 @@ func problemsOf(ns string, all []*apiv1.Problem) (severe, others, ended []proble
 
 func problemPage(ns string, p *apiv1.Problem) string {
 	switch code := p.GetCode(); {
-	case code == checks.Code:
+	case code == checks.ClusterProblemCode:
 		return "cluster"
 	case code == "NOT_COMPENSATED" && p.GetJob() != "": // it may not be in the dead-letter queue
 		return taskPage(ns, p.GetJob(), "", nil)

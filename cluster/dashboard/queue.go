@@ -222,7 +222,7 @@ func (d *dashboard) queues(ctx context.Context, q url.Values, _ *pageState) (any
 	if err != nil {
 		return nil, err
 	}
-	return first(glance.Fullest(res.GetQueues())), nil
+	return first(glance.FullestQueues(res.GetQueues())), nil
 }
 
 // setQueue changes the queue settings for which the form has a value.

@@ -185,7 +185,7 @@ func (v *taskView) Position() string {
 		return ""
 	}
 	if dag.NodeOf(*shard).Level > 0 {
-		return glance.Shard(*shard)
+		return glance.ShardName(*shard)
 	}
 	return "item " + v.Shard
 }

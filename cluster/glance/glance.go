@@ -14,19 +14,19 @@ import (
 // RUNNING.
 const Scheduled = "SCHEDULED"
 
-// BehindMax is how many log entries a node may lag before a warning is shown.
-const BehindMax = 10_000
+// MaxBehind is how many log entries a node may lag before a warning is shown.
+const MaxBehind = 10_000
 
-// State returns a job's state for display.
-func State(j *apiv1.JobStatus) string {
+// JobState returns a job's state for display.
+func JobState(j *apiv1.JobStatus) string {
 	if j.GetStartsMs() != 0 {
 		return Scheduled
 	}
 	return j.GetState()
 }
 
-// Reached returns how many nodes are reachable from the responding one, including itself.
-func Reached(nodes []*apiv1.Node) (n int) {
+// ReachedNodes returns how many nodes are reachable from the responding one, including itself.
+func ReachedNodes(nodes []*apiv1.Node) (n int) {
 	for _, node := range nodes {
 		if node.GetReachable() {
 			n++
@@ -35,8 +35,8 @@ func Reached(nodes []*apiv1.Node) (n int) {
 	return n
 }
 
-// Fullest sorts queues in place by their pending and started tasks, the most first.
-func Fullest(queues []*apiv1.Queue) []*apiv1.Queue {
+// FullestQueues sorts queues in place by their pending and started tasks, the most first.
+func FullestQueues(queues []*apiv1.Queue) []*apiv1.Queue {
 	slices.SortStableFunc(queues, func(a, b *apiv1.Queue) int {
 		return cmp.Compare(b.GetPending()+b.GetStarted(), a.GetPending()+a.GetStarted())
 	})

@@ -13,7 +13,7 @@ func TestTask_NamesAFoldNodeByLevelAndIndex(t *testing.T) {
 		dag.Node{Level: 1}.Shard():           "sum[level 1, node 0]",
 		dag.Node{Level: 3, Index: 9}.Shard(): "sum[level 3, node 9]",
 	} {
-		if got := Task("sum", shard); got != want {
+		if got := TaskName("sum", shard); got != want {
 			t.Errorf("shard %d is named %q, want %q", shard, got, want)
 		}
 	}

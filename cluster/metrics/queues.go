@@ -48,7 +48,7 @@ func (n queues) Collect(to chan<- prometheus.Metric) {
 	gauge(to, queueCount, float64(len(all)))
 	gauge(to, budgetFull, n.Machine().Full())
 	if len(all) > maxQueues {
-		slices.SortStableFunc(all, func(a, b fsm.Line) int { return cmp.Compare(b.Waiting+b.Running, a.Waiting+a.Running) })
+		slices.SortStableFunc(all, func(a, b fsm.QueueStats) int { return cmp.Compare(b.Waiting+b.Running, a.Waiting+a.Running) })
 	}
 	now := n.Status().ElapsedMS
 	for i, q := range all {

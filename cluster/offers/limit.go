@@ -12,8 +12,8 @@ import (
 // activeJobTask is the one task under which the Ruby SDK runs all job classes.
 const activeJobTask = "active_job"
 
-// Unmatched explains that none of the workers knows a limit's task or queue, or returns "".
-func Unmatched(limit *apiv1.Limit, workers []*apiv1.Worker) string {
+// UnmatchedLimit explains that none of the workers knows a limit's task or queue, or returns "".
+func UnmatchedLimit(limit *apiv1.Limit, workers []*apiv1.Worker) string {
 	var known []string
 	onQueue := limit.GetScope() == "QUEUE"
 	verb := "runs"
@@ -36,7 +36,7 @@ func Unmatched(limit *apiv1.Limit, workers []*apiv1.Worker) string {
 	}
 	note := fmt.Sprintf("no connected worker %s %s %q, so the limit may match nothing",
 		verb, strings.ToLower(limit.GetScope()), limit.GetName())
-	if meant := plainjson.Nearest(limit.GetName(), known[:min(len(known), maxNames)]); meant != "" {
+	if meant := plainjson.Nearest(limit.GetName(), known[:min(len(known), maxOfferedNames)]); meant != "" {
 		return fmt.Sprintf("%s: did you mean %q?", note, meant)
 	}
 	if slices.Contains(known, activeJobTask) {

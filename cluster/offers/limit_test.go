@@ -20,7 +20,7 @@ func TestUnmatched_SaysWhatALimitMayHaveMeant(t *testing.T) {
 		"QUEUE mail.send": `serves queue "mail.send", so the limit may match nothing`,
 	} {
 		scope, name, _ := strings.Cut(limit, " ")
-		got := Unmatched(&apiv1.Limit{Scope: scope, Name: name}, workers)
+		got := UnmatchedLimit(&apiv1.Limit{Scope: scope, Name: name}, workers)
 		if !strings.HasSuffix(got, want) || (got == "") != (want == "") {
 			t.Errorf("%s: the note is %q, want %q", limit, got, want)
 		}

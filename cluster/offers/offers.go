@@ -16,8 +16,8 @@ import (
 // rejects a job or worker whose types conflict.
 type Need struct{ Task, Queue string }
 
-// Of lists the distinct needs of a graph, in the order of its steps.
-func Of(graph *dag.Graph) []Need {
+// NeedsOf lists the distinct needs of a graph, in the order of its steps.
+func NeedsOf(graph *dag.Graph) []Need {
 	var needs []Need
 	seen := make(map[Need]bool)
 	add := func(n Need) {
@@ -30,7 +30,7 @@ func Of(graph *dag.Graph) []Need {
 		step := graph.Step(dag.StepID(id))
 		if len(step.Graph) > 0 { // a child workflow
 			if inner, err := dag.Decode(step.Graph); err == nil {
-				for _, n := range Of(inner) {
+				for _, n := range NeedsOf(inner) {
 					add(n)
 				}
 			}
@@ -60,7 +60,7 @@ func (n Need) Missing(workers []*apiv1.Worker) string {
 // or queue.
 func (n Need) Explain(workers []*apiv1.Worker) (note string, misspelled bool) {
 	elsewhere := ""
-	var offered, queues names
+	var offered, queues offeredNames
 	for _, worker := range workers {
 		if worker.GetAway() {
 			continue
@@ -95,17 +95,17 @@ func (n Need) Explain(workers []*apiv1.Worker) (note string, misspelled bool) {
 		n.Task), false
 }
 
-// maxNames limits the candidates for a spelling suggestion.
-const maxNames = 1000
+// maxOfferedNames limits the candidates for a spelling suggestion.
+const maxOfferedNames = 1000
 
-// names is a set of names in insertion order.
-type names struct {
+// offeredNames is a set of names in insertion order.
+type offeredNames struct {
 	all  []string
 	seen map[string]bool
 }
 
-func (n *names) add(name string) {
-	if n.seen[name] || len(n.all) == maxNames {
+func (n *offeredNames) add(name string) {
+	if n.seen[name] || len(n.all) == maxOfferedNames {
 		return
 	}
 	if n.seen == nil {

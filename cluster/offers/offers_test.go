@@ -31,7 +31,7 @@ func TestOf_HasEachNeedOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := Of(g); len(got) != 3 || got[0] != (Need{"x", "default"}) || got[2] != (Need{"z", "default"}) {
+	if got := NeedsOf(g); len(got) != 3 || got[0] != (Need{"x", "default"}) || got[2] != (Need{"z", "default"}) {
 		t.Errorf("%v", got)
 	}
 	g, err = dag.Decode([]byte(`{"v": 1, "name": "w", "steps": [{"name": "a", "kind": "job", "task": "inner", "input": {"op": "input"}, "graph":
@@ -41,7 +41,7 @@ func TestOf_HasEachNeedOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := Of(g); len(got) != 1 || got[0] != (Need{"x", "slow"}) {
+	if got := NeedsOf(g); len(got) != 1 || got[0] != (Need{"x", "slow"}) {
 		t.Errorf("of a job in the job: %v", got)
 	}
 }

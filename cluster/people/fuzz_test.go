@@ -19,7 +19,7 @@ func FuzzTake(f *testing.F) {
 		return w.Result().Cookies()[0].Value
 	}
 	good := cookie(ours, "session", "ann", time.Hour)
-	fuzz.Batch{Seeds: fuzz.Texts(
+	fuzz.FuzzBatch{Seeds: fuzz.FuzzSeeds(
 		"session="+good, "theme=dark; session="+good+"; a=b",
 		"session="+cookie(ours, "session", "too late", -time.Second),
 		"session="+cookie(ours, "other", "of another name", time.Hour),

@@ -87,7 +87,7 @@ func (Codec) Unmarshal(data []byte, message any) error {
 
 // syntaxError describes the first error in invalid JSON, with its line and column.
 func syntaxError(body []byte) error {
-	wrong := jsonsyntax.Check(body)
+	wrong := jsonsyntax.CheckJSON(body)
 	if wrong == nil {
 		return errors.New("the body is not JSON")
 	}

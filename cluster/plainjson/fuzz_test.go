@@ -16,7 +16,7 @@ import (
 // Only valid JSON is accepted, whatever protojson accepts decodes the same, and decoded messages
 // round-trip.
 func FuzzUnmarshal(f *testing.F) {
-	fuzz.Batch{Mutations: 5000, Seeds: fuzz.Texts(
+	fuzz.FuzzBatch{Mutations: 5000, Seeds: fuzz.FuzzSeeds(
 		`{"jobs":[{"graph":{"v":1,"name":"w","steps":[{"name":"a","kind":"task","task":"t","input":{"op":"input"}}]},`+
 			`"input":{"inline":[1,{"a":"\u00e9"}]},"not_before_ms":5}]}`,
 		"\ufeff"+`{"jobs":[{"graph":"eyJzdGVwcyI6IFsxXX0=","input":{"inline":true},"notBeforeMs":"5"}, {}]}`,

@@ -10,9 +10,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// Meant returns a "did you mean" suffix for an unknown-field error of dag.Decode, or "" if it has
+// SuggestField returns a "did you mean" suffix for an unknown-field error of dag.Decode, or "" if it has
 // no suggestion.
-func Meant(err error) string {
+func SuggestField(err error) string {
 	var rejected interface{ UnknownField() string }
 	if !errors.As(err, &rejected) || rejected.UnknownField() == "" {
 		return ""

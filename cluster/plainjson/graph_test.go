@@ -15,12 +15,12 @@ func TestMeant_IsFoundAtEveryDepthOfAGraph(t *testing.T) {
 	}
 	for right, wrong := range map[string]string{"steps": "step", "kind": "knd", "queue": "queu", "max_attempts": "attempts", "output": "ouput"} {
 		_, err := dag.Decode([]byte(strings.Replace(graph, `"`+right+`":`, `"`+wrong+`":`, 1)))
-		if err == nil || Meant(err) != `: did you mean "`+right+`"?` {
-			t.Errorf("%s: %v%s", wrong, err, Meant(err))
+		if err == nil || SuggestField(err) != `: did you mean "`+right+`"?` {
+			t.Errorf("%s: %v%s", wrong, err, SuggestField(err))
 		}
 	}
 	_, err := dag.Decode([]byte(`{"v":1,"colour":"blue"}`))
-	if got := Meant(err); got != "" {
+	if got := SuggestField(err); got != "" {
 		t.Errorf("%v%s", err, got)
 	}
 }

@@ -38,7 +38,7 @@ func FuzzOpen(f *testing.F) {
 		slices.Concat(l.mark.buf[:], written), slices.Concat(make([]byte, markBytes), written),
 		slices.Concat(l.mark.buf[:markBytes-1], []byte{0xff}, written),
 	}
-	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
+	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
 		if len(b) >= markBytes {
 			goOn(t, b[:markBytes], b[markBytes:], options)
 			makeSumsFit(b[:markBytes], b[markBytes:])

@@ -16,12 +16,12 @@ import (
 // each key once, with a value and a line number.
 func FuzzReadSettings(f *testing.F) {
 	path := filepath.Join(f.TempDir(), "fanfold.yaml")
-	fuzz.Batch{Mutations: 1000, Seeds: fuzz.Texts(
+	fuzz.FuzzBatch{Mutations: 1000, Seeds: fuzz.FuzzSeeds(
 		"# a node\nid: n1\ndata: \"/var/lib/fanfold\"\npeers:\n  - n1=a:7401/a:7400\n  - n2=b:7401/b:7400\n",
 		`{"id": "n1", "peers": ["a", "b"], "ie": true}`,
 		"---\napi: &here a:7400\njoin: [*here, b]\ndata: |\n  text\n",
 	)}.Fuzz(f, func(t *testing.T, content []byte) {
-		fuzz.WriteFile(t, path, content)
+		fuzz.WriteFuzzFile(t, path, content)
 		all, err := runcmd.ReadSettings(path)
 		if err != nil && !strings.Contains(err.Error(), path) {
 			t.Fatal(err)

@@ -52,7 +52,7 @@ func TestPackages_FirstSentenceSaysWhatIsNotSupported(t *testing.T) {
 	t.Parallel()
 	const format = `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}} {{.Name}} {{.Doc}}{{end}}`
 	list := exec.Command("go", "list", "-find", "-f", format, "./...")
-	list.Env = buildflags.Env()
+	list.Env = buildflags.BuildEnv()
 	list.Dir = "../.."
 	list.Stderr = os.Stderr
 	out, err := list.Output()

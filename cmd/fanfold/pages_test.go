@@ -134,7 +134,7 @@ func scriptPage(ts *testscript.TestScript, neg bool, args []string) {
 	if args[0] == "go" { // run in the checkout, with the user's build cache
 		cmd := exec.Command(args[0], args[1:]...)
 		cmd.Dir = filepath.Join("..", "..")
-		cmd.Env = append(buildflags.Env(), "FANFOLD_ADDR="+ts.Getenv("FANFOLD_ADDR"))
+		cmd.Env = append(buildflags.BuildEnv(), "FANFOLD_ADDR="+ts.Getenv("FANFOLD_ADDR"))
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			ts.Fatalf("%v\n%s", err, out)

@@ -109,7 +109,7 @@ func buildOrders(t *testing.T, dir string, flags ...string) {
 	t.Helper()
 	args := slices.Concat([]string{"build", "-o", filepath.Join(dir, "orders")}, flags, []string{orderProgram})
 	build := exec.Command("go", args...)
-	build.Env = buildflags.Env()
+	build.Env = buildflags.BuildEnv()
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

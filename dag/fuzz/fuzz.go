@@ -19,8 +19,8 @@ import (
 	"testing"
 )
 
-// Batch describes the inputs with which a decoder is tested.
-type Batch struct {
+// FuzzBatch describes the inputs with which a decoder is tested.
+type FuzzBatch struct {
 	// Seeds are realistic inputs. There must be at least one.
 	Seeds [][]byte
 	// Mutations is the total over all seeds. Default 2,000.
@@ -30,8 +30,8 @@ type Batch struct {
 	Memory int
 }
 
-// Texts converts strings to seeds.
-func Texts(texts ...string) (seeds [][]byte) {
+// FuzzSeeds converts strings to seeds.
+func FuzzSeeds(texts ...string) (seeds [][]byte) {
 	for _, text := range texts {
 		seeds = append(seeds, []byte(text))
 	}
@@ -40,7 +40,7 @@ func Texts(texts ...string) (seeds [][]byte) {
 
 // Fuzz is like f.Fuzz, but also tries mutations of the seeds in a plain test run. A check fails if
 // it fails t, panics, or allocates too much. It may modify its input.
-func (b Batch) Fuzz(f *testing.F, check func(t *testing.T, input []byte)) {
+func (b FuzzBatch) Fuzz(f *testing.F, check func(t *testing.T, input []byte)) {
 	if len(b.Seeds) == 0 {
 		f.Fatal("there are no seeds")
 	}
@@ -58,17 +58,17 @@ func (b Batch) Fuzz(f *testing.F, check func(t *testing.T, input []byte)) {
 }
 
 // Test runs the batch within an ordinary test, which must not be parallel.
-func (b Batch) Test(t *testing.T, check func(t *testing.T, input []byte)) {
+func (b FuzzBatch) Test(t *testing.T, check func(t *testing.T, input []byte)) {
 	for _, seed := range b.Seeds {
 		b.around(t, seed, check)
 	}
 }
 
 // around checks a seed and its share of the mutations.
-func (b Batch) around(t *testing.T, seed []byte, check func(*testing.T, []byte)) {
-	r := rand.New(rand.NewPCG(uint64(setting(t, "FANFOLD_FUZZ_SEED")), uint64(crc32.ChecksumIEEE(seed))))
+func (b FuzzBatch) around(t *testing.T, seed []byte, check func(*testing.T, []byte)) {
+	r := rand.New(rand.NewPCG(uint64(fuzzSetting(t, "FANFOLD_FUZZ_SEED")), uint64(crc32.ChecksumIEEE(seed))))
 	b.try(t, seed, check)
-	for n := 1 + cmp.Or(b.Mutations, 2000)*setting(t, "FANFOLD_FUZZ_TIMES")/len(b.Seeds); n > 0 && !t.Failed(); n-- {
+	for n := 1 + cmp.Or(b.Mutations, 2000)*fuzzSetting(t, "FANFOLD_FUZZ_TIMES")/len(b.Seeds); n > 0 && !t.Failed(); n-- {
 		input := bytes.Clone(seed)
 		for more := true; more; more = r.IntN(2) == 0 {
 			input = mutate(r, input, b.Seeds[r.IntN(len(b.Seeds))])
@@ -77,11 +77,11 @@ func (b Batch) around(t *testing.T, seed []byte, check func(*testing.T, []byte))
 	}
 }
 
-func (b Batch) try(t *testing.T, input []byte, check func(*testing.T, []byte)) {
+func (b FuzzBatch) try(t *testing.T, input []byte, check func(*testing.T, []byte)) {
 	returned := false
 	defer func() {
 		if !returned || t.Failed() {
-			t.Logf("FANFOLD_FUZZ_SEED=%d, an input of %d bytes: %.4000q", setting(t, "FANFOLD_FUZZ_SEED"), len(input), input)
+			t.Logf("FANFOLD_FUZZ_SEED=%d, an input of %d bytes: %.4000q", fuzzSetting(t, "FANFOLD_FUZZ_SEED"), len(input), input)
 		}
 	}()
 	cost := func() uint64 {
@@ -106,8 +106,8 @@ func allocated() uint64 {
 	return sample[0].Value.Uint64()
 }
 
-// setting returns the integer in an environment variable, or 1 if it is unset.
-func setting(t *testing.T, variable string) int {
+// fuzzSetting returns the integer in an environment variable, or 1 if it is unset.
+func fuzzSetting(t *testing.T, variable string) int {
 	n, err := strconv.Atoi(cmp.Or(os.Getenv(variable), "1"))
 	if err != nil {
 		t.Fatalf("%s: %v", variable, err)
@@ -115,9 +115,9 @@ func setting(t *testing.T, variable string) int {
 	return n
 }
 
-// WriteFile writes an input for a decoder that takes a path. It replaces the file, because ext4
+// WriteFuzzFile writes an input for a decoder that takes a path. It replaces the file, because ext4
 // flushes to disk when a file is truncated and rewritten.
-func WriteFile(t *testing.T, path string, content []byte) {
+func WriteFuzzFile(t *testing.T, path string, content []byte) {
 	if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 func TestBatch_TheSeedDecidesWhatIsTried(t *testing.T) {
 	tried := func(seed string) (all []string) {
 		t.Setenv("FANFOLD_FUZZ_SEED", seed)
-		Batch{Seeds: Texts("a text of some length", ""), Memory: 1 << 30}.Test(t, func(_ *testing.T, b []byte) { all = append(all, string(b)) })
+		FuzzBatch{Seeds: FuzzSeeds("a text of some length", ""), Memory: 1 << 30}.Test(t, func(_ *testing.T, b []byte) { all = append(all, string(b)) })
 		return all
 	}
 	first := tried("1")
@@ -36,7 +36,7 @@ func TestBatch_FindsPlantedBugs(t *testing.T) {
 		"bytes were allocated":      func(_ []byte, size uint64) { kept = make([]byte, min(size, 8<<20)) },
 	}
 	if decode := planted[os.Getenv("PLANTED")]; decode != nil {
-		Batch{Seeds: Texts("\x05hello")}.Test(t, func(_ *testing.T, b []byte) {
+		FuzzBatch{Seeds: FuzzSeeds("\x05hello")}.Test(t, func(_ *testing.T, b []byte) {
 			if size, n := binary.Uvarint(b); n > 0 {
 				decode(b[n:], size)
 			}

@@ -14,20 +14,20 @@ import (
 	"github.com/fanfold/fanfold/dag/portable"
 )
 
-// OfBytes returns the key of a document's exact bytes. Older jobs have keys of this kind.
-func OfBytes(doc []byte) string {
+// InputKeyOfBytes returns the key of a document's exact bytes. Older jobs have keys of this kind.
+func InputKeyOfBytes(doc []byte) string {
 	sum := sha256.Sum256(doc)
 	return hex.EncodeToString(sum[:])
 }
 
-// OfValue returns the key of a document's canonical form, or "" if doc is not valid JSON. Keys are
+// InputKeyOfValue returns the key of a document's canonical form, or "" if doc is not valid JSON. Keys are
 // stored, so the canonical form must never change.
-func OfValue(doc []byte) string {
+func InputKeyOfValue(doc []byte) string {
 	text, err := canonical(doc)
 	if err != nil {
 		return ""
 	}
-	return OfBytes(text)
+	return InputKeyOfBytes(text)
 }
 
 // canonical formats a document as encoding/json formats a map: without spaces, with sorted members,
@@ -43,10 +43,10 @@ func canonical(doc []byte) ([]byte, error) {
 	if _, err := d.Token(); err != io.EOF {
 		return nil, io.ErrUnexpectedEOF
 	}
-	return appendValue(make([]byte, 0, len(doc)), v), nil
+	return appendCanonical(make([]byte, 0, len(doc)), v), nil
 }
 
-func appendValue(b []byte, v any) []byte {
+func appendCanonical(b []byte, v any) []byte {
 	switch v := v.(type) {
 	case bool:
 		if v {
@@ -63,7 +63,7 @@ func appendValue(b []byte, v any) []byte {
 			if i > 0 {
 				b = append(b, ',')
 			}
-			b = appendValue(b, item)
+			b = appendCanonical(b, item)
 		}
 		return append(b, ']')
 	case map[string]any:
@@ -73,7 +73,7 @@ func appendValue(b []byte, v any) []byte {
 				b = append(b, ',')
 			}
 			b = append(portable.AppendString(b, name), ':')
-			b = appendValue(b, v[name])
+			b = appendCanonical(b, v[name])
 		}
 		return append(b, '}')
 	}

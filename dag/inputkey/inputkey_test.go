@@ -30,11 +30,11 @@ func TestCanonical(t *testing.T) {
 			}
 		}
 	}
-	if OfValue([]byte(`{"a":1e999999999999999999999}`)) == OfValue([]byte(`{"a":2e999999999999999999999}`)) {
+	if InputKeyOfValue([]byte(`{"a":1e999999999999999999999}`)) == InputKeyOfValue([]byte(`{"a":2e999999999999999999999}`)) {
 		t.Error("two numbers beyond all bounds have one key")
 	}
 	for _, doc := range []string{``, `{`, `1 2`, `{"a":1,}`} {
-		if got := OfValue([]byte(doc)); got != "" {
+		if got := InputKeyOfValue([]byte(doc)); got != "" {
 			t.Errorf("%s has the key %s", doc, got)
 		}
 	}
@@ -65,6 +65,6 @@ func TestCanonical_IsWhatEncodingJSONWrites(t *testing.T) {
 func BenchmarkOfValue(b *testing.B) {
 	doc := []byte(`{"to":"someone@example.org","size":42,"items":[1,2,3,4.5,{"name":"x","tags":["a","b"]}],"subject":"hello & goodbye"}`)
 	for b.Loop() {
-		OfValue(doc)
+		InputKeyOfValue(doc)
 	}
 }

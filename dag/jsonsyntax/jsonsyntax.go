@@ -11,38 +11,38 @@ import (
 	"github.com/fanfold/fanfold/dag/portable"
 )
 
-// maxDepth is the nesting limit of encoding/json.
-const maxDepth = 10_000
+// maxJSONDepth is the nesting limit of encoding/json.
+const maxJSONDepth = 10_000
 
-// Context says what was being read when an error occurred.
-type Context string
+// SyntaxContext says what was being read when an error occurred.
+type SyntaxContext string
 
 // The contexts that callers tell apart. There are others.
 const (
-	Truncated     Context = "unexpected end of JSON input"
-	TooDeep       Context = "exceeded max depth"
-	InString      Context = "in string literal"
-	InEscape      Context = "in string escape code"
-	InHexEscape   Context = `in \u hexadecimal character escape`
-	AfterDocument Context = "after top-level value"
+	Truncated     SyntaxContext = "unexpected end of JSON input"
+	TooDeep       SyntaxContext = "exceeded max depth"
+	InString      SyntaxContext = "in string literal"
+	InEscape      SyntaxContext = "in string escape code"
+	InHexEscape   SyntaxContext = `in \u hexadecimal character escape`
+	AfterDocument SyntaxContext = "after top-level value"
 )
 
-// Error is a syntax error.
-type Error struct {
+// SyntaxError is a syntax error.
+type SyntaxError struct {
 	Offset  int  // of the invalid character, or of the last byte of a truncated document
 	Char    rune // the invalid character
-	Context Context
+	Context SyntaxContext
 }
 
-func (e *Error) Error() string {
+func (e *SyntaxError) Error() string {
 	if e.Context == Truncated {
 		return string(Truncated)
 	}
 	return portable.Sprintf("invalid character %q %s", e.Char, e.Context)
 }
 
-// Check returns the first error in doc, or nil if json.Valid accepts it.
-func Check(doc []byte) *Error {
+// CheckJSON returns the first error in doc, or nil if json.Valid accepts it.
+func CheckJSON(doc []byte) *SyntaxError {
 	s := scanner{doc: doc}
 	if s.value(0); s.at < len(doc) {
 		s.fail(AfterDocument)
@@ -65,17 +65,17 @@ const (
 type scanner struct {
 	doc []byte
 	at  int
-	err *Error
+	err *SyntaxError
 }
 
-func (s *scanner) fail(c Context) {
+func (s *scanner) fail(c SyntaxContext) {
 	switch {
 	case s.err != nil:
 	case s.at == len(s.doc):
-		s.err = &Error{Offset: max(s.at-1, 0), Context: Truncated}
+		s.err = &SyntaxError{Offset: max(s.at-1, 0), Context: Truncated}
 	default:
 		char, _ := utf8.DecodeRune(s.doc[s.at:])
-		s.err = &Error{s.at, char, c}
+		s.err = &SyntaxError{s.at, char, c}
 	}
 	s.at = len(s.doc)
 }
@@ -94,7 +94,7 @@ func (s *scanner) accept(set string) bool {
 	return found
 }
 
-func (s *scanner) expect(set string, c Context) {
+func (s *scanner) expect(set string, c SyntaxContext) {
 	if !s.accept(set) {
 		s.fail(c)
 	}
@@ -110,7 +110,7 @@ func (s *scanner) skip(set string) {
 func (s *scanner) value(depth int) {
 	s.skip(space)
 	switch {
-	case depth == maxDepth && s.next("[{"):
+	case depth == maxJSONDepth && s.next("[{"):
 		s.fail(TooDeep)
 	case s.accept("["):
 		s.list(depth+1, s.value, "]", "after array element")
@@ -132,7 +132,7 @@ func (s *scanner) value(depth int) {
 	s.skip(space)
 }
 
-func (s *scanner) list(depth int, element func(depth int), end string, afterElement Context) {
+func (s *scanner) list(depth int, element func(depth int), end string, afterElement SyntaxContext) {
 	s.skip(space)
 	for more := !s.next(end); more; more = s.accept(",") {
 		element(depth)
@@ -185,7 +185,7 @@ func (s *scanner) number() {
 func (s *scanner) literal(word string) {
 	for i, c := range word {
 		if !s.accept(word[i : i+1]) {
-			s.fail(Context(portable.Sprintf("in literal %s (expecting %q)", word, c)))
+			s.fail(SyntaxContext(portable.Sprintf("in literal %s (expecting %q)", word, c)))
 		}
 	}
 }

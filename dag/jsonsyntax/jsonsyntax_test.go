@@ -21,9 +21,9 @@ func TestCheck_ReportsPositionAndContext(t *testing.T) {
 		"\"a\nb\"":    `1:3: invalid character '\n' in string literal`,
 		"1\r\n2":      "2:1: invalid character '2' after top-level value",
 
-		strings.Repeat("[", maxDepth+1): "1:10001: invalid character '[' exceeded max depth",
+		strings.Repeat("[", maxJSONDepth+1): "1:10001: invalid character '[' exceeded max depth",
 	} {
-		err := Check([]byte(doc))
+		err := CheckJSON([]byte(doc))
 		if err == nil {
 			t.Fatalf("%.20q is accepted", doc)
 		}
@@ -36,7 +36,7 @@ func TestCheck_ReportsPositionAndContext(t *testing.T) {
 
 func TestCheck_AcceptsWhatEncodingJSONAccepts(t *testing.T) {
 	compare := func(doc string) {
-		if err := Check([]byte(doc)); (err == nil) != json.Valid([]byte(doc)) {
+		if err := CheckJSON([]byte(doc)); (err == nil) != json.Valid([]byte(doc)) {
 			t.Errorf("%.100q: got %v, unlike json.Valid", doc, err)
 		}
 	}
@@ -49,7 +49,7 @@ func TestCheck_AcceptsWhatEncodingJSONAccepts(t *testing.T) {
 			compare(doc[:i] + string([]byte{byte(c)}) + doc[i+1:])
 		}
 	}
-	for _, depth := range []int{maxDepth, maxDepth + 1} {
+	for _, depth := range []int{maxJSONDepth, maxJSONDepth + 1} {
 		compare(strings.Repeat("[", depth) + strings.Repeat("]", depth))
 	}
 }

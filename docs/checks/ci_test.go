@@ -156,7 +156,7 @@ func TestCI_EachAlternativeOfRunMatchesATest(t *testing.T) {
 // If a package has internal tests, and external ones that import its dependents, Go compiles those
 // dependents again. In fsm that is most of the state machine.
 func TestTests_CompileTheStateMachineOnce(t *testing.T) {
-	listed := output(t, repository, buildflags.Env(), "go", "list", "-test", "-deps", "./fsm/...")
+	listed := output(t, repository, buildflags.BuildEnv(), "go", "list", "-test", "-deps", "./fsm/...")
 	for line := range strings.Lines(listed) {
 		copied, tested, ok := strings.Cut(strings.TrimSpace(line), " [")
 		if ok && strings.TrimSuffix(copied, "_test")+".test]" != tested {

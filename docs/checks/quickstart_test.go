@@ -65,7 +65,7 @@ func newReader(t *testing.T) reader {
 	t.Helper()
 	cache := fileURL(filepath.Join(goEnv(t, "GOMODCACHE"), "cache", "download"))
 	return reader{t: t, dir: t.TempDir(), env: slices.Concat(
-		buildflags.Env(),
+		buildflags.BuildEnv(),
 		[]string{
 			"GOPROXY=" + cache + "," + goEnv(t, "GOPROXY"),
 			"GOSUMDB=off", "GONOPROXY=none", "GOPRIVATE=", "GOWORK=off",

@@ -31,11 +31,11 @@ func TestVolumes_WhoIsLoud(t *testing.T) {
 		}
 		var loud []int
 		for i := range c.perSecond {
-			if v.Loud(strconv.Itoa(i), now) {
+			if v.Noisy(strconv.Itoa(i), now) {
 				loud = append(loud, i)
 			}
 		}
-		if !slices.Equal(loud, c.loud) || v.Loud("", now) {
+		if !slices.Equal(loud, c.loud) || v.Noisy("", now) {
 			t.Errorf("%s: %v are loud, want %v", name, loud, c.loud)
 		}
 	}
@@ -45,7 +45,7 @@ func TestVolumes_WhoWasTheCalmestGivesWayFromItsFirstBulk(t *testing.T) {
 	var v Volumes
 	v.Heard("calm", 100, 0)
 	v.Heard("loud", 1, 0)
-	if v.Heard("loud", 1000, 0); !v.Loud("loud", 0) {
+	if v.Heard("loud", 1000, 0); !v.Noisy("loud", 0) {
 		t.Error("it is not loud")
 	}
 }
@@ -58,7 +58,7 @@ func TestVolumes_ForgetsWhoHasLeft(t *testing.T) {
 	if len(v.of) != namespacesMax {
 		t.Errorf("it has %d", len(v.of))
 	}
-	if v.Heard("loud", 10_000, 2*presentFor); len(v.of) != 1 || v.Loud("loud", 2*presentFor) {
+	if v.Heard("loud", 10_000, 2*presentFor); len(v.of) != 1 || v.Noisy("loud", 2*presentFor) {
 		t.Errorf("it has %d, or gives way to nobody", len(v.of))
 	}
 }
@@ -71,7 +71,7 @@ type history struct {
 
 func newHistory() *history {
 	h := &history{Turns: NewTurns()}
-	h.Calm(h.entry(ms))
+	h.Quiet(h.entry(ms))
 	return h
 }
 
@@ -85,9 +85,9 @@ func (h *history) entry(took time.Duration) Entry {
 func (h *history) rest(after, took time.Duration) time.Duration {
 	for i := range 3000 {
 		if h.now += after; i%10 == 0 {
-			h.Calm(h.entry(took))
+			h.Quiet(h.entry(took))
 		} else {
-			h.Calm(h.entry(ms))
+			h.Quiet(h.entry(ms))
 		}
 		h.Piece(h.entry(2*ms), true, false)
 	}
@@ -132,7 +132,7 @@ func TestTurns_WhatIsOverdueGoesAtFullSpeed(t *testing.T) {
 
 func TestTurns_BalancedPipelinesOnlyPiecesThatMostlyWait(t *testing.T) {
 	h := &history{Turns: NewBalancedTurns()}
-	h.Calm(h.entry(10 * ms))
+	h.Quiet(h.entry(10 * ms))
 	for took, want := range map[time.Duration]bool{12 * ms: true, 35 * ms: false} {
 		if h.Piece(h.entry(took), true, false); h.Pipelined() != want || h.Next(true) != h.now {
 			t.Errorf("after a piece of %v: pipelined %t, a pause of %v", took, h.Pipelined(), h.Next(true)-h.now)

@@ -79,8 +79,8 @@ func trackQuantile(estimate, sample, quantile float64) float64 {
 	return estimate * (1 - step*(1-quantile))
 }
 
-// Calm records an entry with the work of quiet namespaces.
-func (t *Turns) Calm(e Entry) {
+// Quiet records an entry with the work of quiet namespaces.
+func (t *Turns) Quiet(e Entry) {
 	if t.balanced && t.usual > 0 { // under steady load no entry is alone
 		t.usual = min(t.usual, pieceTime*e.took())
 	}

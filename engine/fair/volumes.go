@@ -1,8 +1,8 @@
 // Package fair (server internals) detects noisy neighbors and paces their work, so that other
 // namespaces hardly notice it.
 //
-// Volumes decides which namespaces are noisy (Loud). Their work goes into the log in pieces: small
-// entries of their own between those of the quiet (Calm) namespaces. Turns decides the size and
+// Volumes decides which namespaces are noisy. Their work goes into the log in pieces: small
+// entries of their own between those of the quiet namespaces. Turns decides the size and
 // timing of the pieces. The package has no clock and no goroutine; times are durations since any
 // fixed origin.
 package fair
@@ -98,9 +98,9 @@ func (v *Volumes) add(namespace string, now time.Duration) *volume {
 	return one
 }
 
-// Loud reports whether a namespace must be throttled: it is among the largest senders, and a much
+// Noisy reports whether a namespace must be throttled: it is among the largest senders, and a much
 // smaller sender is active.
-func (v *Volumes) Loud(namespace string, now time.Duration) bool {
+func (v *Volumes) Noisy(namespace string, now time.Duration) bool {
 	if len(v.of) < 2 {
 		return false
 	}

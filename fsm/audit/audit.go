@@ -1,7 +1,7 @@
 // Package audit (server internals) keeps the audit log: who changed what, when, and from where.
 //
-// Note stores an event (Deed) in the same log entry as the change that it describes, so neither
-// exists without the other. View.Deeds lists the events. Each event has a timer that expires it
+// Note stores an event in the same log entry as the change that it describes, so neither
+// exists without the other. View.AuditEvents lists the events. Each event has a timer that expires it
 // after 400 days, and the oldest is deleted early once there are more than 100,000.
 package audit
 
@@ -33,7 +33,7 @@ type memory struct {
 // Load initializes the in-memory state by counting the stored events.
 func Load(m *kernel.Machine) {
 	l := new(memory)
-	m.Stored().Scan([]byte{record.TagDeed}, []byte{record.TagDeed + 1}, func([]byte, []byte) bool {
+	m.Stored().Scan([]byte{record.TagAuditEvent}, []byte{record.TagAuditEvent + 1}, func([]byte, []byte) bool {
 		l.events++
 		return true
 	})
@@ -45,13 +45,13 @@ func memoryOf(m txn.MemoryOwner) *memory { return m.FeatureMemory(txn.MemoryAudi
 // Check verifies the in-memory count of events, and that every event has an expiry timer.
 func (c Checker) Check() {
 	stored := 0
-	c.M.Stored().Scan([]byte{record.TagDeed}, []byte{record.TagDeed + 1}, func(k, b []byte) bool {
+	c.Machine.Stored().Scan([]byte{record.TagAuditEvent}, []byte{record.TagAuditEvent + 1}, func(k, b []byte) bool {
 		d := decodeEvent(parseEventKey(k), b)
-		c.Timers[string(record.KeyTimer(d.dueMS, record.DutyDeed, d.Place.ref()))] = true
+		c.Timers[string(record.KeyTimer(d.dueMS, record.TimerAuditEvent, d.Place.ref()))] = true
 		stored++
 		return true
 	})
-	if l := memoryOf(c.M); stored != l.events {
+	if l := memoryOf(c.Machine); stored != l.events {
 		c.Bad("%d deeds are stored and %d in memory", stored, l.events)
 	}
 }

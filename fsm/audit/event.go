@@ -11,8 +11,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Deed is an audit event: a change that a caller made, with who made it and from where.
-type Deed struct {
+// Event is a change that a caller made, with who made it and from where.
+type Event struct {
 	Place       Place
 	AtMS        int64 // wall time
 	Who         string
@@ -25,7 +25,7 @@ type Deed struct {
 	dueMS int64 // elapsed time at which the event expires
 }
 
-func (d *Deed) encode() []byte {
+func (d *Event) encode() []byte {
 	e := record.NewEncoder(64 + len(d.What))
 	e.Int(d.AtMS)
 	e.Int(d.dueMS)
@@ -38,9 +38,9 @@ func (d *Deed) encode() []byte {
 	return e
 }
 
-func decodeEvent(p Place, b []byte) *Deed {
+func decodeEvent(p Place, b []byte) *Event {
 	r := record.NewDecoder("deed", b)
-	d := &Deed{Place: p, AtMS: r.Int(), dueMS: r.Int()}
+	d := &Event{Place: p, AtMS: r.Int(), dueMS: r.Int()}
 	d.Who = r.Str()
 	d.Certificate = r.Str()
 	d.From = r.Str()
@@ -59,7 +59,7 @@ type Place struct {
 }
 
 func keyEvent(p Place) []byte {
-	return record.BigEndian.AppendUint32(record.BigEndian.AppendUint64(record.NewKey(record.TagDeed), p.Index), p.Pos)
+	return record.BigEndian.AppendUint32(record.BigEndian.AppendUint64(record.NewKey(record.TagAuditEvent), p.Index), p.Pos)
 }
 
 func parseEventKey(k []byte) Place {
@@ -90,11 +90,11 @@ func Note(t *txn.Tx, by *fsmpb.Deed) {
 	if !t.Since(meta.VersionAudit) {
 		return
 	}
-	l := memoryOf(t.M)
+	l := memoryOf(t.Env)
 	if l.index != t.Index {
 		l.index, l.inEntry = t.Index, 0
 	}
-	d := &Deed{
+	d := &Event{
 		Place: Place{t.Index, l.inEntry}, AtMS: t.Wall, dueMS: t.Now + retentionMS,
 		Who: refusal.Truncate(by.Who, nameMax), Certificate: refusal.Truncate(by.Certificate, nameMax),
 		From: refusal.Truncate(by.From, nameMax),
@@ -103,23 +103,23 @@ func Note(t *txn.Tx, by *fsmpb.Deed) {
 	l.inEntry++
 	l.events++
 	t.Set(keyEvent(d.Place), d.encode())
-	t.SetTimer(d.dueMS, record.DutyDeed, d.Place.ref())
+	t.SetTimer(d.dueMS, record.TimerAuditEvent, d.Place.ref())
 	if l.events > eventLimit {
 		dropOldest(t)
 	}
 }
 
 func dropOldest(t *txn.Tx) {
-	var oldest *Deed
-	t.Head([]byte{record.TagDeed}, 1, func(k, b []byte) { oldest = decodeEvent(parseEventKey(k), b) })
-	t.ClearTimer(oldest.dueMS, record.DutyDeed, oldest.Place.ref())
-	FireDeed(t, oldest.Place.ref())
+	var oldest *Event
+	t.Head([]byte{record.TagAuditEvent}, 1, func(k, b []byte) { oldest = decodeEvent(parseEventKey(k), b) })
+	t.ClearTimer(oldest.dueMS, record.TimerAuditEvent, oldest.Place.ref())
+	ExpireEvent(t, oldest.Place.ref())
 }
 
-// FireDeed deletes an expired event.
-func FireDeed(t *txn.Tx, ref record.TaskRef) {
-	t.Del(append(record.NewKey(record.TagDeed), ref.Job[:12]...))
-	memoryOf(t.M).events--
+// ExpireEvent deletes an expired event.
+func ExpireEvent(t *txn.Tx, ref record.TaskRef) {
+	t.Del(append(record.NewKey(record.TagAuditEvent), ref.Job[:12]...))
+	memoryOf(t.Env).events--
 }
 
 // Filter selects audit events. An empty field matches every event.
@@ -127,28 +127,28 @@ type Filter struct {
 	Namespace string
 	Who       string // name of the token, certificate or user
 	Call      string // name of the API call, such as PauseQueue
-	Text      string // substring of Deed.What or Deed.From
+	Text      string // substring of Event.What or Event.From
 	SinceMS   int64  // wall time, as is UntilMS
 	UntilMS   int64
 }
 
-func (f *Filter) matches(d *Deed) bool {
+func (f *Filter) matches(d *Event) bool {
 	return (f.Namespace == "" || f.Namespace == d.Namespace) && (f.Who == "" || f.Who == d.Who || f.Who == d.Certificate) &&
 		(f.Call == "" || portable.EqualFold(f.Call, d.Call)) &&
 		(f.Text == "" || strings.Contains(d.What, f.Text) || strings.Contains(d.From, f.Text)) &&
 		d.AtMS >= f.SinceMS && (f.UntilMS == 0 || d.AtMS < f.UntilMS)
 }
 
-// Deeds returns up to limit events that match f, newest first, starting after the given position
+// AuditEvents returns up to limit events that match f, newest first, starting after the given position
 // (zero for the first page). Pass the returned position to get the following page; it is zero on
 // the last one.
-func (v View) Deeds(f Filter, after Place, limit int) (all []*Deed, next Place, err error) {
+func (v View) AuditEvents(f Filter, after Place, limit int) (all []*Event, next Place, err error) {
 	defer record.Catch(&err)
-	high := []byte{record.TagDeed + 1}
+	high := []byte{record.TagAuditEvent + 1}
 	if after != (Place{}) {
 		high = keyEvent(after)
 	}
-	it := v.Disk.Iter([]byte{record.TagDeed}, high)
+	it := v.Disk.Iter([]byte{record.TagAuditEvent}, high)
 	defer func() { record.Must(it.Close()) }()
 	for ok := it.Last(); ok; ok = it.Prev() {
 		b, err := it.ValueAndErr()

@@ -176,7 +176,7 @@ func deleteBatch(t *txn.Tx, b *batch) {
 		return
 	}
 	if b.due != 0 {
-		t.ClearTimer(b.due, record.DutyBatch, record.TaskRef{Job: b.id})
+		t.ClearTimer(b.due, record.TimerBatch, record.TaskRef{Job: b.id})
 	}
 	t.Del(keyBatch(b.id))
 	t.Del(keyBatchCallbacks(b.id))

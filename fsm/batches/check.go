@@ -12,7 +12,7 @@ import (
 func (c Checker) Check() {
 	type counts struct{ total, live, succeeded, failed, canceled uint64 }
 	byBatch := make(map[record.BatchID]*counts)
-	c.M.Stored().Scan([]byte{record.TagMember}, []byte{record.TagMember + 1}, func(key, b []byte) bool {
+	c.Machine.Stored().Scan([]byte{record.TagMember}, []byte{record.TagMember + 1}, func(key, b []byte) bool {
 		if key[17] != record.PartMember {
 			return true
 		}
@@ -24,7 +24,7 @@ func (c Checker) Check() {
 		}
 		n.total++
 		s := decodeMember(b)
-		_, actual, err := c.M.Stored().JobHead(member)
+		_, actual, err := c.Machine.Stored().JobHead(member)
 		switch s {
 		case record.JobRunning:
 			n.live++
@@ -38,15 +38,15 @@ func (c Checker) Check() {
 		case record.JobCanceled:
 			n.canceled++
 		}
-		if err == nil && actual.Ended() != s.Ended() && jobInBatch(c.M, member, id) {
+		if err == nil && actual.Ended() != s.Ended() && jobInBatch(c.Machine, member, id) {
 			c.Bad("job %s of batch %s is %s and counts as %s", member, id, actual, s)
 		}
 		return true
 	})
-	c.M.Stored().Scan([]byte{record.TagBatch}, []byte{record.TagBatch + 1}, func(key, raw []byte) bool {
+	c.Machine.Stored().Scan([]byte{record.TagBatch}, []byte{record.TagBatch + 1}, func(key, raw []byte) bool {
 		b := decodeBatch(record.BatchID(key[1:]), append([]byte(nil), raw...))
 		if b.due != 0 {
-			c.Timers[string(record.KeyTimer(b.due, record.DutyBatch, record.TaskRef{Job: b.id}))] = true
+			c.Timers[string(record.KeyTimer(b.due, record.TimerBatch, record.TaskRef{Job: b.id}))] = true
 		}
 		n := byBatch[b.id]
 		if n == nil {

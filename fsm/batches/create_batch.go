@@ -116,7 +116,7 @@ func checkCallback(t *txn.Tx, namespace string, cb *fsmpb.BatchCallback) *refusa
 	if r := submit.CheckTaskTypes(t, g, namespace); r != nil {
 		return r
 	}
-	return t.M.CheckNames(namespace, job.QueuesOf(g), job.KindsOf(g))
+	return t.Env.CheckNames(namespace, job.QueuesOf(g), job.KindsOf(g))
 }
 
 // encodeCallbacks encodes the immutable part of a batch: its callbacks and the other settings that
@@ -166,7 +166,7 @@ func decodeCallbacks(raw []byte) (all [numCallbacks]*fsmpb.BatchCallback) {
 			all[i] = cb
 		}
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		for _, cb := range all {
 			for n := d.Uint(); n > 0 && !d.Bad; n-- {
 				if queue := d.Str(); cb != nil {

@@ -51,7 +51,7 @@ type submission struct {
 }
 
 func currentSubmission(t *txn.Tx) *submission {
-	return t.M.FeatureMemory(txn.MemoryBatches).(*submission)
+	return t.Env.FeatureMemory(txn.MemoryBatches).(*submission)
 }
 
 // Joining keeps a batch from finishing while a job is being submitted to it. Nil clears the mark.

@@ -118,11 +118,11 @@ func readBatch(r reader, id record.BatchID) *batch {
 func setBatch(t *txn.Tx, b *batch) {
 	if due := nextTimer(t, b); due != b.due {
 		if b.due != 0 {
-			t.ClearTimer(b.due, record.DutyBatch, record.TaskRef{Job: b.id})
+			t.ClearTimer(b.due, record.TimerBatch, record.TaskRef{Job: b.id})
 		}
 		b.due = due
 		if due != 0 {
-			t.SetTimer(due, record.DutyBatch, record.TaskRef{Job: b.id})
+			t.SetTimer(due, record.TimerBatch, record.TaskRef{Job: b.id})
 		}
 	}
 	t.Set(keyBatch(b.id), b.encode())

@@ -43,7 +43,7 @@ func StepWaits(t *txn.Tx, j *job.Job, i uint32) {
 			j.Touch(i)
 		}
 		t.Del(record.KeyChild(ref)) // FireMany starts a step that has no link
-		t.HoldTimer(record.DutyMany, ref)
+		t.HoldTimer(record.TimerChildJobs, ref)
 	case c == nil:
 		err = submitChild(t, j, i)
 	case mustReopen(t, c):
@@ -142,7 +142,7 @@ func applyScope(t *txn.Tx, namespace string, plan []byte, scope []string) ([]byt
 	if _, err := dag.Decode(plan); err != nil || tooNew(t, plan) {
 		return plan, nil
 	}
-	plan, err := dag.PinQueues(plan, t.M.Declarations().In(namespace))
+	plan, err := dag.PinQueues(plan, t.Env.Declarations().In(namespace))
 	if err == nil {
 		plan, err = dag.ScopePlans(plan, scope)
 	}

@@ -24,7 +24,7 @@ func For(c *kernel.Checker) Checker { return Checker{c} }
 // checkRetried compares a job's count of retried members with its index of them, and with the
 // members.
 func (c Checker) checkRetried(j *job.Job) {
-	disk, prefix := c.M.Stored(), job.KeyFamily(j.ID)
+	disk, prefix := c.Machine.Stored(), job.KeyFamily(j.ID)
 	f := job.ReadFamily(disk, j.ID)
 	if !f.Top.IsZero() && j.State.Ended() && !job.Unsettled(disk, j.ID) {
 		c.Bad("job %s has settled, and still counts as retried under job %s", j.ID, f.Top)
@@ -49,18 +49,18 @@ func (c Checker) checkRetried(j *job.Job) {
 // record of retried members.
 func (c Checker) CheckJob(j *job.Job) {
 	c.checkRetried(j)
-	if !j.Plan.Graph.Parental() || c.M.Version() < meta.VersionFamily {
+	if !j.Plan.Graph.Parental() || c.Machine.Version() < meta.VersionFamily {
 		return
 	}
 	for i := range j.Steps {
 		ref := j.Ref(uint32(i))
-		m := ManyOf(c.M.Stored(), ref)
+		m := ManyOf(c.Machine.Stored(), ref)
 		if m == nil || !waits(j, ref.Step) {
 			continue
 		}
 		live := uint64(len(m.compensating))
 		for n := range m.Next {
-			if at := item(ref, n); c.M.Stored().Get(record.KeyResult(at)) == nil && !WrittenOff(c.M.Stored(), at) {
+			if at := item(ref, n); c.Machine.Stored().Get(record.KeyResult(at)) == nil && !WrittenOff(c.Machine.Stored(), at) {
 				live++
 			}
 		}
@@ -72,9 +72,9 @@ func (c Checker) CheckJob(j *job.Job) {
 
 // recounting reports whether the counts from before version 5 are still being repaired.
 func (c Checker) recounting() (yes bool) {
-	c.M.Stored().Scan([]byte{record.TagTimer}, []byte{record.TagTimer + 1}, func(k, _ []byte) bool {
+	c.Machine.Stored().Scan([]byte{record.TagTimer}, []byte{record.TagTimer + 1}, func(k, _ []byte) bool {
 		_, kind, _ := record.ParseTimer(k)
-		yes = kind == record.DutyRecount
+		yes = kind == record.TimerRecount
 		return !yes
 	})
 	return yes

@@ -45,7 +45,7 @@ func writeOff(t *txn.Tx, c *job.Job, at record.TaskRef) {
 func caughtError(r reader, at record.TaskRef) *fsmpb.Error {
 	d := record.NewDecoder("link to a child job", r.Get(record.KeyChild(at))[len(record.JobID{}):])
 	e := &fsmpb.Error{Type: d.Str(), Message: d.Str()}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		e.Details = d.Str()
 	}
 	d.End()

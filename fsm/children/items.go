@@ -104,7 +104,7 @@ func advance(t *txn.Tx, j *job.Job, ref record.TaskRef, m *Many) {
 	if m.Next == m.Total && m.Live == 0 {
 		finish(t, j, ref, m)
 	} else if m.Next < m.Total && t.DiskPaused() {
-		t.HoldTimer(record.DutyMany, ref)
+		t.HoldTimer(record.TimerChildJobs, ref)
 	}
 }
 

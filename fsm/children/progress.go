@@ -65,7 +65,7 @@ func ManyOf(r reader, ref record.TaskRef) *Many {
 	}
 	d := record.NewDecoder("jobs of a step", bytes.Clone(b))
 	m := &Many{Total: d.Uint(), Next: d.Uint(), Live: d.Uint(), Over: d.Bool(), swept: d.Uint(), cursor: d.Uints()}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		m.Dead = d.Uint()
 		m.failedBy = d.Uint()
 		m.deferred = d.Uints()
@@ -96,8 +96,8 @@ const recountPage = 50
 // cancellation followed by a retry could make Many.Live underflow, and nothing would ever wake such
 // a step.
 func StartRecount(t *txn.Tx) {
-	if t.M.ClusterUsage().Jobs > 0 {
-		t.SetTimer(t.Now+1, record.DutyRecount, record.TaskRef{})
+	if t.Env.ClusterUsage().Jobs > 0 {
+		t.SetTimer(t.Now+1, record.TimerRecount, record.TaskRef{})
 	}
 }
 
@@ -123,8 +123,8 @@ func FireRecount(t *txn.Tx, after record.JobID) {
 		}
 	}
 	if len(page) == recountPage {
-		t.Work += recountWork
-		t.SetTimer(t.Now, record.DutyRecount, record.TaskRef{Job: page[recountPage-1].ID})
+		t.TimerWork += recountWork
+		t.SetTimer(t.Now, record.TimerRecount, record.TaskRef{Job: page[recountPage-1].ID})
 	}
 }
 

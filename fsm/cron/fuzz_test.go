@@ -90,7 +90,7 @@ func FuzzParse(f *testing.F) {
 	for _, text := range []string{"0 9 * * 7/2", "0 0 31 4,6 7/1", "0 9 * * 5~7/2", "*/20 59 * * jan-mar sun", "@weekly", "0 0 29 2 */7", "0 0 */31 2 *"} {
 		seeds = append(seeds, []byte("\x00\x6b\x49\xd2\x00"+text))
 	}
-	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
+	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
 		if len(b) < 5 {
 			return
 		}

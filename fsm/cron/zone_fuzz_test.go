@@ -20,7 +20,7 @@ func FuzzZoneRules(f *testing.F) {
 		}
 		seeds = append(seeds, rules)
 	}
-	fuzz.Batch{Seeds: seeds, Mutations: 500}.Fuzz(f, func(t *testing.T, rules []byte) {
+	fuzz.FuzzBatch{Seeds: seeds, Mutations: 500}.Fuzz(f, func(t *testing.T, rules []byte) {
 		zone, err := time.LoadLocationFromTZData("zone", rules)
 		if err != nil {
 			return

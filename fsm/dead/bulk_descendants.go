@@ -107,7 +107,7 @@ func (s bulkStep) leave(j *job.Job) {
 	case j.Active(s.t):
 		s.reject("job " + j.ID.String() + " is unfinished or being compensated: delete it later")
 	default: // PurgeJob would keep it for its parent, which is about to be deleted too
-		s.t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
+		s.t.ClearTimer(j.PurgeMS, record.TimerPurgeJob, record.TaskRef{Job: j.ID})
 		manage.Purge(s.t, j)
 		s.done++
 	}

@@ -13,17 +13,17 @@ func (c Checker) CheckJob(j *job.Job) {
 	if j.State != record.JobFailure || len(j.Opts.ReplacedBy) > 0 {
 		return
 	}
-	e := c.M.Stored().LastError(j.FailedAt, record.PrefixEnd(record.KeyAttempts(j.FailedAt)))
+	e := c.Machine.Stored().LastError(j.FailedAt, record.PrefixEnd(record.KeyAttempts(j.FailedAt)))
 	if e == nil {
 		c.Bad("job %s has failed without an error", j.ID)
 		return
 	}
-	want := newDeadJob(j, e, func(id uint32) string { return c.M.QueueByID(id).Name })
+	want := newDeadJob(j, e, func(id uint32) string { return c.Machine.QueueByID(id).Name })
 	if c.Memory[txn.MemoryDead] == nil {
 		c.Memory[txn.MemoryDead] = make(map[string]bool)
 	}
 	c.Memory[txn.MemoryDead].(map[string]bool)[string(want.key())] = true
-	got := c.M.Stored().Get(want.key())
+	got := c.Machine.Stored().Get(want.key())
 	if len(got) > len(want.encode()) { // an entry from before VersionErrorGroups has no group
 		want.group = job.ErrorGroup(e, meta.VersionErrorGroups)
 	}
@@ -39,10 +39,10 @@ func (c Checker) Check() {
 	c.Index("dead job", record.TagDead, dead)
 	c.checkStuck()
 	c.checkUncertain()
-	c.M.Stored().Scan([]byte{record.TagRedrive}, []byte{record.TagRedrive + 1}, func(k, b []byte) bool {
+	c.Machine.Stored().Scan([]byte{record.TagRedrive}, []byte{record.TagRedrive + 1}, func(k, b []byte) bool {
 		d := decodeRedrive(RedriveID(k[1:]), append([]byte(nil), b...))
 		if d.hasTimer() {
-			c.Timers[string(record.KeyTimer(d.dueMS, record.DutyRedrive, record.TaskRef{Job: record.JobID(d.id)}))] = true
+			c.Timers[string(record.KeyTimer(d.dueMS, record.TimerRedrive, record.TaskRef{Job: record.JobID(d.id)}))] = true
 		}
 		return true
 	})

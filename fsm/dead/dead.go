@@ -73,7 +73,7 @@ func decodeDead(k, v []byte) *deadJob {
 	e.step = d.Str()
 	e.queue = d.Str()
 	e.errorType, e.message = d.Str(), d.Str()
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		e.group = d.Uint()
 	}
 	d.End()
@@ -110,7 +110,7 @@ func (e *deadJob) matches(f *fsmpb.DeadFilter, version uint32) bool {
 func JobEnded(t *txn.Tx, j *job.Job) {
 	if j.State == record.JobFailure {
 		failure := failureOf(t, j)
-		e := newDeadJob(j, failure, func(id uint32) string { return t.M.QueueByID(id).Name })
+		e := newDeadJob(j, failure, func(id uint32) string { return t.Env.QueueByID(id).Name })
 		if group := job.ErrorGroup(failure, t.Clock().Version); group != e.fingerprint {
 			e.group = group
 		}
@@ -173,7 +173,7 @@ func DiscardJob(t *txn.Tx, c *fsmpb.DiscardJob) txn.Answer {
 const reasonMax = 1024
 
 func discard(t *txn.Tx, j *job.Job) {
-	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
+	t.ClearTimer(j.PurgeMS, record.TimerPurgeJob, record.TaskRef{Job: j.ID})
 	manage.Purge(t, j)
 	t.Counters().JobsDiscarded++
 }

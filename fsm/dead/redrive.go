@@ -151,7 +151,7 @@ func decodeRedrive(id RedriveID, b []byte) *redrive {
 		r.below, ok = decodePath(d.List())
 		d.Bad = d.Bad || !ok
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		r.pass, r.secondMS = pass(d.Byte()), d.Int()
 		copy(r.secondJob[:], d.Raw(16))
 	}
@@ -302,7 +302,7 @@ func StopRedrive(t *txn.Tx, c *fsmpb.StopRedrive) txn.Answer {
 		return txn.Answer{Job: id, Existing: true}
 	}
 	if d.hasTimer() {
-		t.ClearTimer(d.dueMS, record.DutyRedrive, record.TaskRef{Job: id})
+		t.ClearTimer(d.dueMS, record.TimerRedrive, record.TaskRef{Job: id})
 	}
 	endRedrive(t, d, RedriveStopped)
 	return txn.Answer{Job: id}
@@ -318,7 +318,7 @@ func endRedrive(t *txn.Tx, d *redrive, s RedriveState) {
 
 func scheduleRedrive(t *txn.Tx, d *redrive, due int64) {
 	d.dueMS = due
-	t.SetTimer(due, record.DutyRedrive, record.TaskRef{Job: record.JobID(d.id)})
+	t.SetTimer(due, record.TimerRedrive, record.TaskRef{Job: record.JobID(d.id)})
 	t.Set(keyRedrive(d.id), d.encode())
 }
 

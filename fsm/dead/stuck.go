@@ -126,7 +126,7 @@ func (v View) stuck(j *job.Job) DeadView {
 
 // checkStuck verifies that no entry of the index has outlived both of its jobs.
 func (c Checker) checkStuck() {
-	disk := c.M.Stored()
+	disk := c.Machine.Stored()
 	for k, by := range disk.ScanTag(record.TagStuck) {
 		saga := record.ParseStuck(k)
 		if disk.Get(record.KeyJob(saga)) == nil && disk.Get(record.KeyJob(record.JobID(by))) == nil {

@@ -49,7 +49,7 @@ func (v View) reportedByParent(j *job.Job) bool {
 
 // checkUncertain verifies that the index has only failed and canceled jobs.
 func (c Checker) checkUncertain() {
-	disk := c.M.Stored()
+	disk := c.Machine.Stored()
 	for k := range disk.ScanTag(record.TagUncertain) {
 		id := uncertain.ParseIndex(k)
 		if j := job.ReadJob(disk, id); j == nil || !j.State.Ended() || j.State == record.JobSuccess {

@@ -93,7 +93,7 @@ func rewrite(data []byte, change func(*fsmpb.Entry) bool) ([]byte, error) {
 }
 
 // WithoutTimer returns an entry that deletes a timer before it does anything else. The timer is
-// given as its key in hex, as Machine.Doing reports it.
+// given as its key in hex, as Machine.ApplyStatus reports it.
 func WithoutTimer(data []byte, timer string) ([]byte, error) {
 	timers, entry, err := Amended(data)
 	if err != nil {

@@ -33,7 +33,7 @@ func FuzzDecodeEntry(f *testing.F) {
 		add(entry.WithoutTimer(plain, timer))
 	}
 	// an entry may decompress to 64 MiB
-	fuzz.Batch{Seeds: seeds, Mutations: 1000, Memory: 72 << 20}.Fuzz(f, func(t *testing.T, data []byte) {
+	fuzz.FuzzBatch{Seeds: seeds, Mutations: 1000, Memory: 72 << 20}.Fuzz(f, func(t *testing.T, data []byte) {
 		e, err := entry.DecodeEntry(data)
 		if err != nil {
 			return

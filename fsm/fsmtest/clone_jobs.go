@@ -15,7 +15,7 @@ import (
 func CloneJobs(s *store.Store, n int, state func(i int) record.JobState) (err error) {
 	defer record.Catch(&err)
 	const idTimeShift, apartMS, jobsPerCommit = 16, 10, 4000
-	disk := job.Committed{R: s.WriterReader()}
+	disk := job.Committed{Store: s.WriterReader()}
 	originals := map[record.JobState]*original{}
 	var oldestMS uint64
 	for k, b := range disk.ScanTag(record.TagJob) {
@@ -37,7 +37,7 @@ func CloneJobs(s *store.Store, n int, state func(i int) record.JobState) (err er
 			b.SetLast(bytes.Replace(r.key, o.id[:], id[:], 1), r.value)
 		}
 		if o.purgeMS != 0 {
-			b.SetLast(record.KeyTimer(o.purgeMS+int64(i)*apartMS, record.DutyPurge, record.TaskRef{Job: id}), nil)
+			b.SetLast(record.KeyTimer(o.purgeMS+int64(i)*apartMS, record.TimerPurgeJob, record.TaskRef{Job: id}), nil)
 		}
 		if i%jobsPerCommit == 0 || i == n-1 {
 			record.Must(s.Commit(&b))

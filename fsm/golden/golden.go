@@ -62,7 +62,7 @@ func Test(t *testing.T, records []Record) {
 			r.Decode(b)
 		}()
 		t.Run(r.Name, func(t *testing.T) {
-			batch := fuzz.Batch{Seeds: [][]byte{r.Encode()}, Mutations: 500}
+			batch := fuzz.FuzzBatch{Seeds: [][]byte{r.Encode()}, Mutations: 500}
 			if strings.HasPrefix(r.Name, "job") {
 				batch.Memory = 512 << 20 // a job record may claim a million steps stored in other records
 			}

@@ -110,8 +110,8 @@ func (m *Machine) apply(e txn.LogEntry, entry *fsmpb.Entry) *txn.Result {
 	t.Retired, t.Cost = 0, 0
 	t.ResultReturned = false
 	t.Result = &txn.Result{Index: e.Index, Answers: make([]txn.Answer, len(entry.Commands))}
-	m.Did = meter.Work{}
-	t.M.ExpireLimiters()
+	m.EntryWork = meter.Work{}
+	t.Env.ExpireLimiters()
 	fireTimers(t)
 	t.Cost = 0 // a fresh budget, so that timers cannot starve commands
 	for i, c := range entry.Commands {
@@ -135,7 +135,7 @@ func (m *Machine) apply(e txn.LogEntry, entry *fsmpb.Entry) *txn.Result {
 	}
 	m.EndEntry()
 	t.Result.NextDueMS = meta.Earliest(t.NextDue(), m.NextWakeMS())
-	t.Result.Work = m.Did
+	t.Result.Work = m.EntryWork
 	return t.Result
 }
 
@@ -146,14 +146,14 @@ func runCommand(t *txn.Tx, c *fsmpb.Command) txn.Answer {
 			return a
 		}
 	}
-	if t.M.Opts.OnCommand != nil {
-		t.M.Opts.OnCommand(c)
+	if t.Env.Opts.OnCommand != nil {
+		t.Env.Opts.OnCommand(c)
 	}
-	a, known := t.M.Hooks.Run(t, c)
+	a, known := t.Env.Hooks.Run(t, c)
 	if !known {
 		panic(record.Fault{Err: fmt.Errorf("%w (a command of an unknown kind at log index %d)", record.ErrFormat, t.Index)})
 	}
-	if t.M.Opts.AfterOperation != nil {
+	if t.Env.Opts.AfterOperation != nil {
 		t.AfterOperation(txn.DescribeCommand(c))
 	}
 	return a
@@ -162,20 +162,20 @@ func runCommand(t *txn.Tx, c *fsmpb.Command) txn.Answer {
 // fireTimers fires the due timers, earliest first. It leaves the rest to the next entry when it
 // reaches txn.MaxTimersPerEntry, txn.MaxTimerWork or the entry's budget.
 func fireTimers(t *txn.Tx) {
-	t.Work = 0
+	t.TimerWork = 0
 	for n := 0; ; n++ {
 		timer, ok := t.DueTimer()
 		if !ok {
-			t.M.Progress.EndTimers()
+			t.Env.Progress.EndTimers()
 			return
 		}
-		if n == txn.MaxTimersPerEntry || t.Work >= txn.MaxTimerWork || t.Spent() {
+		if n == txn.MaxTimersPerEntry || t.TimerWork >= txn.MaxTimerWork || t.Spent() {
 			t.Result.More = true
-			t.M.Progress.EndTimers()
+			t.Env.Progress.EndTimers()
 			return
 		}
 		lease.Preload(t, t.UpcomingPurges(timer)) // outside the timer's site: it reads other jobs
-		t.M.Progress.BeginTimer(timer)
+		t.Env.Progress.BeginTimer(timer)
 		t.Enter(txn.Site{Phase: txn.PhaseTimer, N: uint64(n), Ref: timer.Ref})
 		fireTimer(t, timer)
 		t.Op.Site = txn.Site{}
@@ -187,19 +187,19 @@ func fireTimer(t *txn.Tx, timer txn.Timer) {
 	if r := t.Recovery.Find(t.Op.Site); r != nil && !quarantine.RecoverTimer(t, r, timer) {
 		return
 	}
-	if t.M.Opts.OnCommand != nil {
-		t.M.Opts.OnCommand(nil)
+	if t.Env.Opts.OnCommand != nil {
+		t.Env.Opts.OnCommand(nil)
 	}
 	t.DropTimer(timer)
-	t.M.State.TimersFired++
-	t.M.Did.Visits++
+	t.Env.State.TimersFired++
+	t.Env.EntryWork.Visits++
 	t.Spend(2 * txn.KeyCost)
 	if quarantine.IsStaleTimer(t, timer.Kind, timer.Ref) {
 		return
 	}
-	t.M.Hooks.Fire(t, timer.Kind, timer.Ref)
-	if t.M.Opts.AfterOperation != nil {
-		name, owner := t.M.Hooks.DescribeTimer(timer.Kind)
+	t.Env.Hooks.Fire(t, timer.Kind, timer.Ref)
+	if t.Env.Opts.AfterOperation != nil {
+		name, owner := t.Env.Hooks.DescribeTimer(timer.Kind)
 		if owner == txn.OwnerOther {
 			timer.Ref.Job = record.JobID{}
 		}

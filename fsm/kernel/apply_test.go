@@ -22,7 +22,7 @@ func TestAmended_LeavesOutWhatIsNamed(t *testing.T) {
 	h.Apply(later)
 	h.Now += 2000
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("now")))
-	timer := h.M.Doing().Timer
+	timer := h.M.ApplyStatus().Timer
 	last := &h.Log[len(h.Log)-1]
 	original := last.Data
 

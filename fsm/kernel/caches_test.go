@@ -53,11 +53,11 @@ func TestValueCache_FollowsANewValueUnderTheSameKey(t *testing.T) {
 func TestHead_FindsKeysWrittenBelowTheFloor(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false
-	prefix := []byte{record.TagDeed}
+	prefix := []byte{record.TagAuditEvent}
 	var live []byte
 	for _, b := range []byte{5, 7, 5, 3, 3, 7, 9, 1, 9, 1, 255, 0, 0} {
 		h.Apply()
-		tx, key := h.M.Tx, []byte{record.TagDeed, b}
+		tx, key := h.M.Tx, []byte{record.TagAuditEvent, b}
 		if i, found := slices.BinarySearch(live, b); found {
 			tx.Del(key)
 			live = slices.Delete(live, i, i+1)

@@ -78,10 +78,10 @@ func (m *Machine) isCheckDue() bool {
 // the write, for which it does not need m.applying.
 func (m *Machine) beginCommit() *store.Write {
 	t := m.Tx
-	m.Did = meter.Work{}
+	m.EntryWork = meter.Work{}
 	t.Flush()
 	if t.Result != nil && !t.ResultReturned {
-		t.Result.Work.Add(m.Did)
+		t.Result.Work.Add(m.EntryWork)
 	}
 	m.Writes.SetLast(record.KeyState(), m.State.Encode())
 	write, err := m.Store.BeginCommit(&m.Writes)
@@ -105,16 +105,16 @@ func (m *Machine) bufferFull(n int) bool {
 	if len(t.Journal) >= n*journalEntries || t.JournalBytes >= n*journalBytes {
 		return true
 	}
-	return t.PendingKeys() >= n*batchChanges || t.M.Writes.Bytes() >= n*batchBytes
+	return t.PendingKeys() >= n*batchChanges || t.Env.Writes.Bytes() >= n*batchBytes
 }
 
 // worthEarlyCommit reports whether to commit a small batch because several namespaces are active.
 func worthEarlyCommit(t *txn.Tx, active *namespaceActivity) bool {
-	entries := int(t.M.State.Index - t.BaseIndex)
+	entries := int(t.Env.State.Index - t.BaseIndex)
 	if active.batches == 0 || entries < sharedEntries || t.PendingKeys() > entries*maxSharedChanges {
 		return false
 	}
-	return t.PendingKeys() >= batchChanges/sharedDivisor || t.M.Writes.Bytes() >= batchBytes/sharedDivisor
+	return t.PendingKeys() >= batchChanges/sharedDivisor || t.Env.Writes.Bytes() >= batchBytes/sharedDivisor
 }
 
 // namespaceActivity tracks whether recent commits had jobs of several namespaces.

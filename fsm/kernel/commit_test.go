@@ -138,7 +138,7 @@ func TestBehind_TheAnswersDoNotWaitForTheStore(t *testing.T) {
 		t.Error("Settle has left something")
 	}
 	for apply(); m.Behind(); apply() {
-		if n, _ := m.WillWrite(); n > 2*kernel.BehindMost {
+		if n, _ := m.WillWrite(); n > 2*kernel.MaxBufferedChanges {
 			t.Fatal("Apply waits for ever for somebody who writes")
 		}
 	}

@@ -44,7 +44,7 @@ func (f *Feed) addCommitted(t *txn.Tx) {
 		f.ids = append(f.ids, j.ID)
 	}
 	// A job's compensation record can change while the job's own record does not.
-	for _, c := range t.M.Writes.Changes() {
+	for _, c := range t.Env.Writes.Changes() {
 		if len(c.Key) == 18 && c.Key[0] == record.TagData && c.Key[17] == record.PartUndo {
 			f.ids = append(f.ids, record.JobID([]byte(c.Key[1:17])))
 		}

@@ -63,7 +63,7 @@ func TestGolden_Records(t *testing.T) {
 	failing := *s
 	failing.DrainedMS, failing.Failures = 7, []dispatch.Failures{{Kind: 1, Count: 300, FirstMS: 8, LastMS: 9}}
 	l := &dispatch.Lease{Ref: record.TaskRef{Job: id, Step: 1, Shard: 2}, Queue: 4, Kind: 5,
-		Part: 78, Revoked: true, Cause: "JOB_FAILED", GrantedMS: 5, LimitMS: 6, PulseMS: 7}
+		Part: 78, Revoked: true, Cause: "JOB_FAILED", GrantedMS: 5, LimitMS: 6, HeartbeatMS: 7}
 	st := meta.State{Index: 300, Term: 2, NowMS: 5, NextSeq: 6, NextSession: 7, Cluster: [16]byte(id), Version: meta.Version1}
 	for i, c := range meta.CounterFields(&st.Counters) {
 		*c = uint64(i + 1)

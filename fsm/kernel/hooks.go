@@ -12,7 +12,7 @@ import (
 // Checker is the invariant checker that feature packages use.
 type Checker struct {
 	invariant.Checker
-	M *Machine
+	Machine *Machine
 }
 
 // features is what package fsm implements to connect the feature packages. It adds to the hooks of a

@@ -44,10 +44,10 @@ type Machine struct {
 
 	Graphs txn.GraphCache // decoded graphs for readers
 
-	mu        sync.Mutex // guards what follows
-	applied   Witness    // the last applied entry, without the Raft configuration
-	stored    Witness    // likewise, the last entry committed to Pebble
-	flushed   Witness
+	mu        sync.Mutex   // guards what follows
+	applied   SnapshotMeta // the last applied entry, without the Raft configuration
+	stored    SnapshotMeta // likewise, the last entry committed to Pebble
+	flushed   SnapshotMeta
 	cluster   [16]byte
 	limits    dispatch.LimitUses
 	conf      []byte
@@ -81,7 +81,7 @@ func Open(fs vfs.FS, dir string, o txn.Options, f features) (*Machine, error) {
 
 // Restore builds the state from a snapshot in the new directory dir, verifies it, makes it durable
 // and opens it. After an error, such as a full disk, it removes the directory.
-func Restore(fs vfs.FS, dir string, r io.Reader, o txn.Options, f features) (m *Machine, w Witness, err error) {
+func Restore(fs vfs.FS, dir string, r io.Reader, o txn.Options, f features) (m *Machine, w SnapshotMeta, err error) {
 	w, err = store.Restore(fs, dir, r, o.SetDefaults(), func(s *store.Store) (err error) {
 		m, err = newMachine(s, o, f)
 		return err
@@ -92,12 +92,12 @@ func Restore(fs vfs.FS, dir string, r io.Reader, o txn.Options, f features) (m *
 func newMachine(s *store.Store, o txn.Options, f features) (_ *Machine, err error) {
 	defer record.Catch(&err)
 	m := &Machine{
-		Env:   txn.Env{Store: s, Disk: job.Committed{R: s.WriterReader()}, Opts: o, Values: job.NewValueCache(o.Scaled(job.ValueCacheBytes))},
-		reads: job.Committed{R: s.Reader()}, Readers: s.Readers, features: f, applying: newApplyLock(), wake: make(chan struct{}),
+		Env:   txn.Env{Store: s, Disk: job.Committed{Store: s.WriterReader()}, Opts: o, Values: job.NewValueCache(o.Scaled(job.ValueCacheBytes))},
+		reads: job.Committed{Store: s.Reader()}, Readers: s.Readers, features: f, applying: newApplyLock(), wake: make(chan struct{}),
 	}
 	m.Hooks = f
 	m.Graphs.Init(&o)
-	m.confIndex, m.conf = m.Disk.R.Configuration()
+	m.confIndex, m.conf = m.Disk.Store.Configuration()
 	m.ResetMemory()
 	m.load()
 	m.publish()
@@ -146,7 +146,7 @@ func (m *Machine) Close() error {
 func (m *Machine) publish() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.applied = Witness{Index: m.State.Index, Term: m.State.Term}
+	m.applied = SnapshotMeta{Index: m.State.Index, Term: m.State.Term}
 	if m.Tx == nil { // everything is committed
 		m.stored = m.applied
 	}
@@ -237,7 +237,7 @@ func (m *Machine) Check() error {
 }
 
 func (m *Machine) checkInvariants() error {
-	c := &Checker{M: m}
+	c := &Checker{Machine: m}
 	return c.Run(&m.Env, func(j *job.Job) bool { return m.features.CheckJob(c, j) }, func() { m.features.Check(c) })
 }
 

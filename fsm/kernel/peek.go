@@ -32,7 +32,7 @@ func (m *Machine) Peek(ids []record.JobID, resultBytes int) (all []txn.Finished,
 		return nil, err
 	}
 	defer snapshot.Close()
-	d := job.Committed{R: snapshot.Reader}
+	d := job.Committed{Store: snapshot.Reader}
 	for _, i := range stored {
 		all[i] = txn.Finished{Job: ids[i]}
 		b := d.Get(record.KeyJob(ids[i]))

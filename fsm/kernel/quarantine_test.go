@@ -277,7 +277,7 @@ func TestQuarantine_ATimerOfNoJobIsDisabled(t *testing.T) {
 func TestQuarantine_AFinishedJobKeepsItsOutcome(t *testing.T) {
 	b := newBuggy(t, func(m *kernel.Machine, op string, job record.JobID) {
 		if op == "CompleteTask" {
-			m.Tx.SetTimer(m.Tx.Now+5, record.DutyTask, record.TaskRef{Job: job})
+			m.Tx.SetTimer(m.Tx.Now+5, record.TimerBackoff, record.TaskRef{Job: job})
 		}
 	})
 	b.M.Opts.CheckInvariants = false

@@ -54,7 +54,7 @@ func (m *Machine) Submitted(all []*fsmpb.SubmitJob) (known []bool, err error) {
 
 // Ancestry returns a reader of the families of jobs.
 func (v *View) Ancestry() manage.StoredAncestry {
-	return manage.StoredAncestry{Reader: v.Disk, Graphs: &v.M.Graphs, Version: v.State.Version}
+	return manage.StoredAncestry{Reader: v.Disk, Graphs: &v.Machine.Graphs, Version: v.State.Version}
 }
 
 // MayRetry returns the refusal that RetryJob would give for an existing job, or nil. It leaves out
@@ -70,7 +70,7 @@ func (v *View) MayRetry(id record.JobID) *refusal.Refusal {
 		r = manage.MayRetryReplaced(a, j)
 	}
 	if r == nil {
-		r = v.M.features.WouldReopen(v, a, j)
+		r = v.Machine.features.WouldReopen(v, a, j)
 	}
 	return r
 }

@@ -162,7 +162,7 @@ func TestDefaults_ChangesAreAudited(t *testing.T) {
 	v.visit("pay", "")
 	view := v.M.View()
 	defer view.Close()
-	events, _, err := view.Deeds(audit.Filter{Namespace: "default"}, audit.Place{}, 10)
+	events, _, err := view.AuditEvents(audit.Filter{Namespace: "default"}, audit.Place{}, 10)
 	var got []string
 	for _, e := range events {
 		got = append(got, e.Who+" "+e.What)

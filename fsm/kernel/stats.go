@@ -10,9 +10,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// Line holds the statistics of one task queue. They come from this replica's memory, so polling
+// QueueStats holds the statistics of one task queue. They come from this replica's memory, so polling
 // them does not read the store. (The jobs that wait for a unique key are a unique.Line.)
-type Line struct {
+type QueueStats struct {
 	Namespace, Name  string
 	Waiting, Running uint64 // tasks, including the waiting items of maps
 	Slots            uint64 // of the workers that serve the queue; shared slots count in each queue
@@ -31,22 +31,22 @@ type Line struct {
 }
 
 // Lines returns the statistics of all queues, sorted by namespace and name.
-func (m *Machine) Lines() []Line { return m.lines(func(*dispatch.Queue) uint64 { return 0 }) }
+func (m *Machine) Lines() []QueueStats { return m.lines(func(*dispatch.Queue) uint64 { return 0 }) }
 
 // Demand is Lines with Line.Runnable filled in.
-func (m *Machine) Demand() []Line {
+func (m *Machine) Demand() []QueueStats {
 	return m.lines(m.EstimateDemand())
 }
 
-func (m *Machine) lines(runnable func(*dispatch.Queue) uint64) []Line {
+func (m *Machine) lines(runnable func(*dispatch.Queue) uint64) []QueueStats {
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	all := make([]Line, 0, len(m.Names.Queues))
+	all := make([]QueueStats, 0, len(m.Names.Queues))
 	for _, q := range m.Names.Queues[1:] {
 		if q.Deleted {
 			continue
 		}
-		l := Line{
+		l := QueueStats{
 			Namespace: q.Namespace, Name: q.Name, Waiting: q.Pending, Running: q.Started, Slots: q.SlotCount(),
 			Runnable: runnable(q), Isolated: q.SuspectCount(), Paused: q.Paused, Begun: q.GrantCount(),
 		}
@@ -60,7 +60,9 @@ func (m *Machine) lines(runnable func(*dispatch.Queue) uint64) []Line {
 		}
 		all = append(all, l)
 	}
-	slices.SortFunc(all, func(a, b Line) int { return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name)) })
+	slices.SortFunc(all, func(a, b QueueStats) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	})
 	return all
 }
 
@@ -82,9 +84,9 @@ func (m *Machine) ThrottleOf(r meter.Route, partition string) dispatch.Throttle 
 	return m.Dispatcher.ThrottleOf(r, partition)
 }
 
-// Doing reports the entry and the timer that Apply is processing, to diagnose an Apply that is
+// ApplyStatus reports the entry and the timer that Apply is processing, to diagnose an Apply that is
 // stuck. It is safe for concurrent use.
-func (m *Machine) Doing() txn.ApplyStatus {
+func (m *Machine) ApplyStatus() txn.ApplyStatus {
 	at := m.Progress.Status()
 	at.Writing = at.Writing || m.Store.WriterWaits()
 	return at

@@ -27,8 +27,8 @@ func ExitCode(err error) int { return store.ExitCode(err) }
 // ErrSnapshot is returned for a snapshot that is damaged, truncated or of another version.
 var ErrSnapshot = store.ErrSnapshot
 
-// Witness is snapshot metadata: a position in the Raft log, and the configuration in force there.
-type Witness = store.SnapshotMeta
+// SnapshotMeta is snapshot metadata: a position in the Raft log, and the configuration in force there.
+type SnapshotMeta = store.SnapshotMeta
 
 // Enter commits the pending changes and begins a read without a View. The caller must end it with
 // m.Readers.Leave, unless Enter returns pebble.ErrClosed.
@@ -76,20 +76,20 @@ func (m *Machine) Configuration() (index uint64, conf []byte) {
 
 // Flush makes everything that was applied durable, and returns its position. The Raft log must keep
 // every later entry. A closed machine has flushed everything.
-func (m *Machine) Flush() (Witness, error) {
+func (m *Machine) Flush() (SnapshotMeta, error) {
 	if m.Readers.Enter() != nil {
 		return m.Flushed(), nil
 	}
 	defer m.Readers.Leave()
 	if err := m.commitPending(); err != nil {
-		return Witness{}, err
+		return SnapshotMeta{}, err
 	}
 	m.mu.Lock()
 	w := m.stored
 	w.Configuration, w.ConfigurationIndex = m.conf, m.confIndex
 	m.mu.Unlock()
 	if err := m.Store.Flush(); err != nil {
-		return Witness{}, fmt.Errorf("fsm: flush: %w", err)
+		return SnapshotMeta{}, fmt.Errorf("fsm: flush: %w", err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -100,7 +100,7 @@ func (m *Machine) Flush() (Witness, error) {
 }
 
 // Flushed returns the result of the last Flush.
-func (m *Machine) Flushed() Witness {
+func (m *Machine) Flushed() SnapshotMeta {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.flushed
@@ -144,17 +144,17 @@ func (m *Machine) Reclaim(ctx context.Context, free uint64, urgent bool) error {
 }
 
 // WriteSnapshot streams the committed state and returns its position. It may run beside Apply.
-func (m *Machine) WriteSnapshot(w io.Writer) (Witness, error) {
+func (m *Machine) WriteSnapshot(w io.Writer) (SnapshotMeta, error) {
 	return m.writeSnapshot(w, record.TagConf)
 }
 
 // WriteBackup is WriteSnapshot without the secret by which nodes authenticate each other.
-func (m *Machine) WriteBackup(w io.Writer) (Witness, error) {
+func (m *Machine) WriteBackup(w io.Writer) (SnapshotMeta, error) {
 	return m.writeSnapshot(w, record.TagConf, record.TagNodes)
 }
 
-func (m *Machine) writeSnapshot(w io.Writer, without ...byte) (at Witness, err error) {
-	err = m.withSnapshot(func(position Witness, write func(io.Writer) error) error {
+func (m *Machine) writeSnapshot(w io.Writer, without ...byte) (at SnapshotMeta, err error) {
+	err = m.withSnapshot(func(position SnapshotMeta, write func(io.Writer) error) error {
 		at = position
 		return write(w)
 	}, without...)
@@ -163,11 +163,11 @@ func (m *Machine) writeSnapshot(w io.Writer, without ...byte) (at Witness, err e
 
 // WithSnapshot pins the committed state while use runs. Each call of write streams the same bytes,
 // those of WriteSnapshot, so that a sender can count them first.
-func (m *Machine) WithSnapshot(use func(at Witness, write func(io.Writer) error) error) error {
+func (m *Machine) WithSnapshot(use func(at SnapshotMeta, write func(io.Writer) error) error) error {
 	return m.withSnapshot(use, record.TagConf)
 }
 
-func (m *Machine) withSnapshot(use func(Witness, func(io.Writer) error) error, without ...byte) (err error) {
+func (m *Machine) withSnapshot(use func(SnapshotMeta, func(io.Writer) error) error, without ...byte) (err error) {
 	defer record.Catch(&err)
 	m.Settle()
 	snapshot, err := m.Store.Snapshot()
@@ -175,7 +175,7 @@ func (m *Machine) withSnapshot(use func(Witness, func(io.Writer) error) error, w
 		return err
 	}
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
-	var at Witness
+	var at SnapshotMeta
 	if b := snapshot.Get(record.KeyState()); b != nil {
 		s := meta.DecodeState(b)
 		at.Index, at.Term = s.Index, s.Term

@@ -100,11 +100,11 @@ func TestSubmitJob_NothingOfTheEntryStays(t *testing.T) {
 
 // These timers can outlive their job. They must neither start nor purge a new job with its ID.
 func TestReusedID_IsLeftAloneByOlderTimers(t *testing.T) {
-	for _, duty := range []record.Duty{record.DutyBegin, record.DutyPurge} {
+	for _, kind := range []record.TimerKind{record.TimerDeferredSteps, record.TimerPurgeJob} {
 		id := fsmtest.JobID("x")
 		b := newBuggy(t, func(m *kernel.Machine, op string, _ record.JobID) {
 			if op == "LogTask" {
-				m.Tx.SetTimer(m.Tx.Now+1, duty, record.TaskRef{Job: id})
+				m.Tx.SetTimer(m.Tx.Now+1, kind, record.TaskRef{Job: id})
 			}
 		})
 		later := fsmtest.Submit("x", fsmtest.Chain(t, 1), `1`)
@@ -115,7 +115,7 @@ func TestReusedID_IsLeftAloneByOlderTimers(t *testing.T) {
 		b.Now += 2
 		b.Apply()
 		if got := b.Job(id).Steps[0].State; got != record.TaskScheduled {
-			t.Errorf("after timer %d the step is %s", duty, got)
+			t.Errorf("after timer %d the step is %s", kind, got)
 		}
 		b.finish()
 	}

@@ -66,8 +66,8 @@ func (m *Machine) WillWrite() (all int, byTag map[byte]int) {
 	return len(m.Writes.Changes()), byTag
 }
 
-// BehindMost is the most keys that Apply leaves uncommitted, at the base batch size.
-const BehindMost = maxBatches * batchChanges
+// MaxBufferedChanges is the most keys that Apply leaves uncommitted, at the base batch size.
+const MaxBufferedChanges = maxBatches * batchChanges
 
 // Forget commits and empties the caches, so that the next entry runs cold.
 func (m *Machine) Forget() {

@@ -21,7 +21,7 @@ import (
 // it soon, because it keeps the store from reclaiming space. Any goroutine may use it, but only one
 // at a time.
 type View struct {
-	M        *Machine
+	Machine  *Machine
 	snapshot store.Snapshot
 	Disk     job.Committed
 	State    meta.State
@@ -32,7 +32,7 @@ type View struct {
 func (m *Machine) View() *View {
 	m.Settle()
 	snapshot, err := m.Store.Snapshot()
-	v := &View{M: m, snapshot: snapshot, Disk: job.Committed{R: snapshot.Reader}}
+	v := &View{Machine: m, snapshot: snapshot, Disk: job.Committed{Store: snapshot.Reader}}
 	if err != nil {
 		return v
 	}
@@ -88,13 +88,13 @@ func (v *View) NextDueMS() (due int64) {
 }
 
 // StoredGraph returns the graph with the given hash, which must exist.
-func (v *View) StoredGraph(h record.GraphHash) *dag.Graph { return v.M.Graphs.Get(v.Disk, h) }
+func (v *View) StoredGraph(h record.GraphHash) *dag.Graph { return v.Machine.Graphs.Get(v.Disk, h) }
 
 // Incidents returns the internal errors up to the view's index.
 func (v *View) Incidents() (all txn.Incidents, err error) {
 	defer record.Catch(&err)
 	all = txn.DecodeIncidents(v.Disk.Get(txn.KeyIncidents()))
-	all.Total[txn.ActionRetried] = v.M.retried.Load()
+	all.Total[txn.ActionRetried] = v.Machine.retried.Load()
 	return all, nil
 }
 

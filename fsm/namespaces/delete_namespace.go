@@ -91,9 +91,9 @@ func DeleteNamespace(t *txn.Tx, c *fsmpb.DeleteNamespace) txn.Answer {
 		return txn.Answer{Existing: true}
 	}
 	n.deletion = deletion{stage: stageProducers}
-	if s := t.M.FindSpace(n.name); s != nil && t.Since(meta.VersionQueueRules) {
+	if s := t.Env.FindSpace(n.name); s != nil && t.Since(meta.VersionQueueRules) {
 		for _, id := range s.Queues { // no more tasks start; finishDeletion resumes the queues
-			queues.PauseQueue(t, &fsmpb.PauseQueue{Namespace: n.name, Queue: t.M.QueueByID(id).Name})
+			queues.PauseQueue(t, &fsmpb.PauseQueue{Namespace: n.name, Queue: t.Env.QueueByID(id).Name})
 		}
 	}
 	continueLater(t, n)
@@ -104,7 +104,7 @@ func DeleteNamespace(t *txn.Tx, c *fsmpb.DeleteNamespace) txn.Answer {
 // entry.
 func continueLater(t *txn.Tx, n *namespace) {
 	n.dueMS = t.Now + 1
-	t.SetTimer(n.dueMS, record.DutyNamespace, n.timer())
+	t.SetTimer(n.dueMS, record.TimerDeleteNamespace, n.timer())
 	t.Set(keyNamespace(n.name), n.encode())
 }
 
@@ -141,7 +141,7 @@ func ResumeDeletions(t *txn.Tx) {
 }
 
 func resume(t *txn.Tx, n *namespace) {
-	if t.Get(record.KeyTimer(n.dueMS, record.DutyNamespace, n.timer())) == nil {
+	if t.Get(record.KeyTimer(n.dueMS, record.TimerDeleteNamespace, n.timer())) == nil {
 		continueLater(t, n)
 	}
 }
@@ -247,7 +247,7 @@ func removeJobs(t *txn.Tx, n *namespace) (done bool) {
 				workflow.End(t, j, record.JobCanceled)
 			}
 			dropKeysOf(t, j)
-			t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
+			t.ClearTimer(j.PurgeMS, record.TimerPurgeJob, record.TaskRef{Job: j.ID})
 			manage.Purge(t, j)
 			n.removed++
 			n.found = true
@@ -261,13 +261,13 @@ func removeJobs(t *txn.Tx, n *namespace) (done bool) {
 
 // jobCount returns the number of jobs in a namespace, including those that have ended.
 func jobCount(t *txn.Tx, name string) (all uint64) {
-	s := t.M.FindSpace(name)
+	s := t.Env.FindSpace(name)
 	if s == nil {
 		return 0
 	}
 	all = s.Total.Jobs
 	for _, id := range s.Queues {
-		for _, n := range t.M.QueueByID(id).Ended {
+		for _, n := range t.Env.QueueByID(id).Ended {
 			all += n.Jobs
 		}
 	}
@@ -278,12 +278,12 @@ func jobCount(t *txn.Tx, name string) (all uint64) {
 func finishDeletion(t *txn.Tx, n *namespace) {
 	queues.DropLimits(t, n.name)
 	if t.Since(meta.VersionQueueRules) {
-		t.M.DropPauses(n.name)
+		t.Env.DropPauses(n.name)
 	}
 	worker.ForgetDefaults(t, n.name)
-	if s := t.M.FindSpace(n.name); s != nil {
+	if s := t.Env.FindSpace(n.name); s != nil {
 		for _, id := range s.Queues {
-			queues.Reset(t, t.M.QueueByID(id))
+			queues.Reset(t, t.Env.QueueByID(id))
 		}
 	}
 	deleteRecord(t, n)

@@ -46,11 +46,11 @@ func Load(m *kernel.Machine) {
 
 func memoryOf(m txn.MemoryOwner) *memory { return m.FeatureMemory(txn.MemoryNamespaces).(*memory) }
 
-func allNamespaces(t *txn.Tx) map[string]*namespace { return memoryOf(t.M).all }
+func allNamespaces(t *txn.Tx) map[string]*namespace { return memoryOf(t.Env).all }
 
 // Flush stores the rate limiters that have changed since the last commit.
 func Flush(t *txn.Tx) {
-	m := memoryOf(t.M)
+	m := memoryOf(t.Env)
 	for _, n := range m.touched {
 		n.dirty = false
 		if m.all[n.name] == n {
@@ -63,8 +63,8 @@ func Flush(t *txn.Tx) {
 // Check compares the namespaces in memory with those that are stored.
 func (c Checker) Check() {
 	c.checkStorage()
-	stored, m := 0, memoryOf(c.M)
-	c.M.Stored().Scan([]byte{record.TagNamespace}, []byte{record.TagNamespace + 1}, func(k, b []byte) bool {
+	stored, m := 0, memoryOf(c.Machine)
+	c.Machine.Stored().Scan([]byte{record.TagNamespace}, []byte{record.TagNamespace + 1}, func(k, b []byte) bool {
 		n := m.all[parseNamespace(k)]
 		stored++
 		if n == nil || (!n.dirty && !bytes.Equal(n.encode(), b)) {
@@ -72,7 +72,7 @@ func (c Checker) Check() {
 			return true
 		}
 		if n.stage != 0 {
-			c.Timers[string(record.KeyTimer(n.dueMS, record.DutyNamespace, n.timer()))] = true
+			c.Timers[string(record.KeyTimer(n.dueMS, record.TimerDeleteNamespace, n.timer()))] = true
 		}
 		return true
 	})

@@ -166,7 +166,7 @@ func Admit(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) 
 		return nil
 	}
 	var used dispatch.Usage
-	if s := t.M.FindSpace(n.name); s != nil {
+	if s := t.Env.FindSpace(n.name); s != nil {
 		used = s.Total
 	}
 	if b := (dispatch.Quota{Jobs: n.Jobs, Bytes: n.Bytes}); !queues.Spares(&b, used, from) {
@@ -226,7 +226,7 @@ func checkRate(t *txn.Tx, n *namespace) *refusal.Refusal {
 	n.arrival = at + uint64(n.PeriodMS)
 	if !n.dirty {
 		n.dirty = true
-		m := memoryOf(t.M)
+		m := memoryOf(t.Env)
 		m.touched = append(m.touched, n)
 	}
 	return nil
@@ -234,7 +234,7 @@ func checkRate(t *txn.Tx, n *namespace) *refusal.Refusal {
 
 // AtQuota reports whether a namespace has reached its quota of unfinished jobs.
 func AtQuota(t *txn.Tx, name string) bool {
-	n, s := allNamespaces(t)[name], t.M.FindSpace(name)
+	n, s := allNamespaces(t)[name], t.Env.FindSpace(name)
 	return n != nil && s != nil && n.Jobs > 0 && s.Total.Jobs >= n.Jobs
 }
 
@@ -256,16 +256,16 @@ func repliesFillQuota(t *txn.Tx, name string) bool {
 	if n := allNamespaces(t)[name]; n != nil && n.Bytes > 0 {
 		quota = n.Bytes
 	}
-	if b := t.M.ClusterQuota(); b != nil && b.Budget.Bytes > 0 {
+	if b := t.Env.ClusterQuota(); b != nil && b.Budget.Bytes > 0 {
 		quota = min(quota, b.Budget.Bytes)
 	}
-	s := t.M.FindSpace(name)
+	s := t.Env.FindSpace(name)
 	if s == nil || s.Total.Bytes < quota {
 		return false
 	}
 	var replies uint64
 	for _, id := range s.Queues {
-		replies += t.M.QueueByID(id).ReplyBytes
+		replies += t.Env.QueueByID(id).ReplyBytes
 	}
 	return replies >= quota
 }

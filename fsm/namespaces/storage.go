@@ -38,7 +38,7 @@ var owned = [256]struct {
 	record.TagData:    {"", func(s *storageScan, k, _ []byte) string { return s.ownerAt(record.TagJob, k[1:17]) }},
 	record.TagBlob:    {"large values", func(s *storageScan, _, v []byte) string { return s.ownerAt(record.TagJob, job.DecodeBlob(v).Owner[:]) }},
 	record.TagRequest: {"replies", ownerInValue},
-	record.TagLetter: {"signals", func(s *storageScan, k, _ []byte) string {
+	record.TagBufferedSignal: {"signals", func(s *storageScan, k, _ []byte) string {
 		return signals.Of(s.v.View).SubjectNamespace(record.KeyHash(k[1:]))
 	}},
 	record.TagBatch:    {"batches", ownerInValue},
@@ -56,13 +56,13 @@ var unowned = []byte{
 	// Reported with the record that refers to them.
 	record.TagChunk, record.TagBuffered,
 	// The cluster's own, or shared by namespaces. The first two are the machine record and graphs.
-	0x01, 0x12, record.TagConf, record.TagRefs, record.TagZone, record.TagToken, record.TagDeed, record.TagNodes, record.TagRemovedNode, record.TagIncidents,
+	0x01, 0x12, record.TagConf, record.TagRefs, record.TagZone, record.TagToken, record.TagAuditEvent, record.TagNodes, record.TagRemovedNode, record.TagIncidents,
 	// Settings, of which there is a limited number.
 	record.TagSession, record.TagQueue, record.TagKind, record.TagControl, record.TagLimit, record.TagNamespace, record.TagRedrive, record.TagBound,
 	record.TagAgenda,
 	// Indexes, whose records are small.
 	record.TagRunnable, record.TagTimer, record.TagWall, record.TagHeld, record.TagLease, record.TagUserKey, record.TagReceipt, record.TagEnded,
-	record.TagRunning, record.TagWaits, record.TagSignalKey, record.TagLetters, record.TagSubject, record.TagKeyQueue, record.TagOffer,
+	record.TagRunning, record.TagWaits, record.TagSignalKey, record.TagSignalBuffer, record.TagSubject, record.TagKeyQueue, record.TagOffer,
 	record.TagPartition, record.TagLimiter, record.TagBegan, record.TagUnique, record.TagStuck, record.TagUncertain,
 	record.TagKeptPlace,
 }
@@ -155,7 +155,7 @@ func (v View) Storage(ctx context.Context, namespace string) (sizes map[string]u
 // checkStorage verifies that every key is of a kind that is accounted for. It looks at one key of
 // each kind, because tests run it after every entry.
 func (c Checker) checkStorage() {
-	it := c.M.Stored().Iter([]byte{0}, []byte{0xff})
+	it := c.Machine.Stored().Iter([]byte{0}, []byte{0xff})
 	defer func() { record.Must(it.Close()) }()
 	for ok := it.First(); ok; {
 		k := it.Key()

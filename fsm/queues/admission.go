@@ -34,8 +34,8 @@ const (
 // that uses it. The byte quota is checked only on admission, so results may take the usage beyond
 // it.
 func OverBudget(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) *refusal.Refusal {
-	total := *t.M.ClusterUsage()
-	if b := t.M.ClusterQuota(); b != nil && !Spares(&b.Budget, total, from) {
+	total := *t.Env.ClusterUsage()
+	if b := t.Env.ClusterQuota(); b != nil && !Spares(&b.Budget, total, from) {
 		if r := checkQuota(t, &b.Budget, total, "the cluster", "`fanfold cluster budget`"); r != nil {
 			if b.Budget.Bytes > 0 && total.Bytes >= b.Budget.Bytes {
 				r.Message += manage.KeptHint(t, "NAME")
@@ -43,7 +43,7 @@ func OverBudget(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) *refusal.Refusal
 			return r
 		}
 	}
-	if t.M.ControlledQueues() == 0 {
+	if t.Env.ControlledQueues() == 0 {
 		return nil
 	}
 	sum := sha256.Sum256(c.Graph)
@@ -52,7 +52,7 @@ func OverBudget(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) *refusal.Refusal
 		return nil // an invalid graph was rejected earlier
 	}
 	for i, name := range append(job.QueuesOf(graph), childQueues(t, graph)...) {
-		q := t.M.FindQueue(c.Namespace, name)
+		q := t.Env.FindQueue(c.Namespace, name)
 		if q == nil || q.Control == nil {
 			continue
 		}
@@ -88,8 +88,8 @@ func childQueues(t *txn.Tx, g *dag.Graph) (names []string) {
 
 // ClusterAtQuota reports whether the cluster has reached its quota of unfinished jobs.
 func ClusterAtQuota(t *txn.Tx) bool {
-	b := t.M.ClusterQuota()
-	return b != nil && b.Budget.Jobs > 0 && t.M.ClusterUsage().Jobs >= b.Budget.Jobs
+	b := t.Env.ClusterQuota()
+	return b != nil && b.Budget.Jobs > 0 && t.Env.ClusterUsage().Jobs >= b.Budget.Jobs
 }
 
 // Closed reports whether the queue of a job's first step is drained or has reached its job quota.

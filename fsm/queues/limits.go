@@ -45,7 +45,7 @@ func SetLimit(t *txn.Tx, c *fsmpb.SetLimit) txn.Answer {
 	if p.Scope == fsmpb.LimitScope_LIMIT_SCOPE_TASK {
 		queues, kinds = kinds, queues
 	}
-	if r := t.M.CheckNames(p.Namespace, queues, kinds); r != nil {
+	if r := t.Env.CheckNames(p.Namespace, queues, kinds); r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	createLimit(t, p)
@@ -60,9 +60,9 @@ func createLimit(t *txn.Tx, p *fsmpb.Limit) {
 	if n := len(t.AllLimits()); n > 0 {
 		l.ID = t.AllLimits()[n-1].ID + 1
 	}
-	t.M.AddLimit(l)
+	t.Env.AddLimit(l)
 	if l.Scope == fsmpb.LimitScope_LIMIT_SCOPE_QUEUE {
-		t.M.UseQueue(t.EnsureQueue(l.Namespace, l.Name))
+		t.Env.UseQueue(t.EnsureQueue(l.Namespace, l.Name))
 	}
 	t.Set(record.KeyLimit(l.ID), l.Encode())
 	if l.Kind == fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY {
@@ -124,7 +124,7 @@ func DeleteLimit(t *txn.Tx, c *fsmpb.DeleteLimit) txn.Answer {
 }
 
 func dropLimit(t *txn.Tx, l *dispatch.Limit) {
-	t.M.RemoveLimit(l)
+	t.Env.RemoveLimit(l)
 	t.LimitChanged(l)
 	for _, s := range l.States { // Order-independent: deletes from a sorted set.
 		t.DropExpiry(s)
@@ -145,7 +145,7 @@ func changeLimit(t *txn.Tx, l *dispatch.Limit, p *fsmpb.Limit) {
 		case fsmpb.LimitKind_LIMIT_KIND_RATE:
 			t.BringForward(s)
 		case fsmpb.LimitKind_LIMIT_KIND_WINDOW:
-			t.M.SetExpiry(s)
+			t.Env.SetExpiry(s)
 		}
 	}
 	t.LimitChanged(l)

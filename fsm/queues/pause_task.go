@@ -26,10 +26,10 @@ func pauseTask(t *txn.Tx, l *fsmpb.Limit) txn.Answer {
 		return txn.Reject(refusal.CodeInvalid, "a pause applies to all partitions, and has only a duration")
 	case l.PeriodMs <= 0 || l.PeriodMs > LimitPeriodMax:
 		return txn.Reject(refusal.CodeInvalid, "a pause must last from 1 ms to 30 days")
-	case l.Partition != "" && t.M.OtherOperatorPauses(kind, l.Partition) >= maxOperatorPauses:
+	case l.Partition != "" && t.Env.OtherOperatorPauses(kind, l.Partition) >= maxOperatorPauses:
 		return txn.Reject(refusal.CodeTooLarge, "a task has at most %d pauses: lift one first", maxOperatorPauses)
 	}
-	t.M.PauseByOperator(kind, l.Partition, t.Now+l.PeriodMs)
+	t.Env.PauseByOperator(kind, l.Partition, t.Now+l.PeriodMs)
 	return txn.Answer{}
 }
 
@@ -39,7 +39,7 @@ func liftPauses(t *txn.Tx, l *fsmpb.Limit) txn.Answer {
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	lifted := t.M.LiftPauses(kind, l)
+	lifted := t.Env.LiftPauses(kind, l)
 	if lifted == 0 {
 		return txn.Reject(refusal.CodeNotFound, "task %q has no such pause: `fanfold limit list` lists them", l.Name)
 	}
@@ -62,7 +62,7 @@ func taskOfPause(t *txn.Tx, l *fsmpb.Limit) (uint32, *refusal.Refusal) {
 			return 0, refusal.New(refusal.CodeInvalid, "a partition is at most 255 bytes without control characters")
 		}
 	}
-	kind := t.M.FindKind(l.Namespace, l.Name)
+	kind := t.Env.FindKind(l.Namespace, l.Name)
 	if kind == nil {
 		return 0, refusal.New(refusal.CodeNotFound, "no job or worker has used a task %q in namespace %q",
 			refusal.Truncate(l.Name, 64), refusal.Truncate(l.Namespace, 64))

@@ -34,7 +34,7 @@ func PurgeQueue(t *txn.Tx, c *fsmpb.PurgeQueue) txn.Answer {
 	if k.PurgeSeq == 0 {
 		k.Purged = 0
 	} else {
-		t.ClearTimer(k.PurgeDue, record.DutyPurgeQueue, purgeTimer(q))
+		t.ClearTimer(k.PurgeDue, record.TimerPurgeQueue, purgeTimer(q))
 	}
 	k.PurgeSeq, k.PurgeCursor = t.LastSeq(), nil
 	continuePurge(t, q)
@@ -81,7 +81,7 @@ func continuePurge(t *txn.Tx, q *dispatch.Queue) {
 		k.PurgeSeq, k.PurgeCursor = 0, nil
 	} else {
 		k.PurgeDue = t.Now + 1
-		t.SetTimer(k.PurgeDue, record.DutyPurgeQueue, purgeTimer(q))
+		t.SetTimer(k.PurgeDue, record.TimerPurgeQueue, purgeTimer(q))
 	}
 	t.SaveControl(q)
 }

@@ -26,8 +26,8 @@ func (c Checker) Check() {
 	var total dispatch.Usage
 	controlled := 0
 	spaces := make(map[string]dispatch.Usage)
-	for _, q := range c.M.AllQueues()[1:] {
-		want := c.Tallies[q.ID]
+	for _, q := range c.Machine.AllQueues()[1:] {
+		want := c.QueueUsage[q.ID]
 		if want == nil {
 			want = new(dispatch.Queue)
 		}
@@ -47,12 +47,12 @@ func (c Checker) Check() {
 		}
 	}
 	for name, want := range spaces {
-		if got := c.M.FindSpace(name).Total; got != want {
+		if got := c.Machine.FindSpace(name).Total; got != want {
 			c.Bad("namespace %s has jobs %v, and says %v", name, want, got)
 		}
 	}
-	if total != *c.M.ClusterUsage() || controlled != c.M.ControlledQueues() {
-		c.Bad("the cluster has jobs %v and %d controls, and says %v and %d", total, controlled, *c.M.ClusterUsage(), c.M.ControlledQueues())
+	if total != *c.Machine.ClusterUsage() || controlled != c.Machine.ControlledQueues() {
+		c.Bad("the cluster has jobs %v and %d controls, and says %v and %d", total, controlled, *c.Machine.ClusterUsage(), c.Machine.ControlledQueues())
 	}
 }
 
@@ -61,15 +61,15 @@ func (c Checker) checkControl(q *dispatch.Queue) {
 		k, s := &q.Control.Keep[i], dispatch.EndedStates[i]
 		c.checkAside(q, s)
 		if k.Due != 0 {
-			c.Timers[string(record.KeyTimer(k.Due, record.DutyRetain, retainTimer(q, s)))] = true
-		} else if k.Bounded() && (!k.Listed || k.Exceeded(q.EndedTally(s))) {
-			c.Bad("queue %s has %v jobs in %s above its bound, and no timer", q.Name, *q.EndedTally(s), s)
+			c.Timers[string(record.KeyTimer(k.Due, record.TimerRetention, retainTimer(q, s)))] = true
+		} else if k.Bounded() && (!k.Listed || k.Exceeded(q.EndedUsage(s))) {
+			c.Bad("queue %s has %v jobs in %s above its bound, and no timer", q.Name, *q.EndedUsage(s), s)
 		}
 	}
 	if q.Control.PurgeDue != 0 {
-		c.Timers[string(record.KeyTimer(q.Control.PurgeDue, record.DutyPurgeQueue, purgeTimer(q)))] = true
+		c.Timers[string(record.KeyTimer(q.Control.PurgeDue, record.TimerPurgeQueue, purgeTimer(q)))] = true
 	}
-	if b := c.M.Stored().Get(record.KeyControl(q.ID)); b == nil || string(b) != string(q.Control.Encode()) {
+	if b := c.Machine.Stored().Get(record.KeyControl(q.ID)); b == nil || string(b) != string(q.Control.Encode()) {
 		c.Bad("the control of queue %s is not what is stored", q.Name)
 	}
 }

@@ -39,8 +39,8 @@ func JobEnded(t *txn.Tx, j *job.Job) {
 		t.RepairSoon()
 	}
 	q.Live.Sub(j.Bytes)
-	q.EndedTally(j.State).Add(j.Bytes)
-	t.M.ClusterUsage().Jobs--
+	q.EndedUsage(j.State).Add(j.Bytes)
+	t.Env.ClusterUsage().Jobs--
 	q.Space.Total.Jobs--
 	t.TouchQueue(q)
 	if k := q.Keep(j.State); k.Bounded() {
@@ -53,7 +53,7 @@ func JobEnded(t *txn.Tx, j *job.Job) {
 // being purged or retried.
 func EndUndone(t *txn.Tx, j *job.Job) {
 	q := t.Home(j)
-	t.TallyOut(j)
+	t.RemoveUsage(j)
 	if q.Keep(j.State).Bounded() {
 		t.Del(record.KeyRetained(q.ID, j.State, j.FinishedMS, j.ID))
 		dropAside(t, q, j)
@@ -68,18 +68,18 @@ func retainTimer(q *dispatch.Queue, s record.JobState) record.TaskRef {
 // handler checks the grace period.
 func checkRetention(t *txn.Tx, q *dispatch.Queue, s record.JobState) {
 	k := &q.Control.Keep[s-record.JobSuccess]
-	if k.Due > t.Now+1 && k.Overfull(q.EndedTally(s)) { // the timer waits for a grace period that no longer applies
-		t.ClearTimer(k.Due, record.DutyRetain, retainTimer(q, s))
+	if k.Due > t.Now+1 && k.Overfull(q.EndedUsage(s)) { // the timer waits for a grace period that no longer applies
+		t.ClearTimer(k.Due, record.TimerRetention, retainTimer(q, s))
 		k.Due = 0
 	}
-	if k.Due == 0 && k.Listed && k.Exceeded(q.EndedTally(s)) {
+	if k.Due == 0 && k.Listed && k.Exceeded(q.EndedUsage(s)) {
 		armRetention(t, q, s, k, t.Now+1)
 	}
 }
 
 func armRetention(t *txn.Tx, q *dispatch.Queue, s record.JobState, k *dispatch.Retention, due int64) {
 	k.Due = due
-	t.SetTimer(k.Due, record.DutyRetain, retainTimer(q, s))
+	t.SetTimer(k.Due, record.TimerRetention, retainTimer(q, s))
 	t.SaveControl(q)
 }
 
@@ -94,13 +94,13 @@ func setRetention(t *txn.Tx, q *dispatch.Queue, s record.JobState, to dispatch.R
 	switch {
 	case k.Bounded() && !was:
 		k.Cursor, k.From = record.JobID{}, 0
-		k.Listed = q.EndedTally(s).Jobs == 0
+		k.Listed = q.EndedUsage(s).Jobs == 0
 		if !k.Listed {
 			armRetention(t, q, s, k, t.Now+1)
 		}
 	case was && !k.Bounded():
 		if k.Due != 0 {
-			t.ClearTimer(k.Due, record.DutyRetain, retainTimer(q, s))
+			t.ClearTimer(k.Due, record.TimerRetention, retainTimer(q, s))
 		}
 		t.DropPrefix(record.KeyRetainedAll(q.ID, s))
 		k.Due = 0
@@ -125,7 +125,7 @@ func FireRetain(t *txn.Tx, q *dispatch.Queue, s record.JobState) {
 	}
 	// Purging a job can end another job of the queue, which may already have set the timer.
 	armed := k.Due != 0 && t.Since(meta.VersionEndOnce)
-	if !armed && (!k.Listed || k.Exceeded(q.EndedTally(s))) {
+	if !armed && (!k.Listed || k.Exceeded(q.EndedUsage(s))) {
 		armRetention(t, q, s, k, due)
 	}
 	t.SaveControl(q)
@@ -140,7 +140,7 @@ type retained struct {
 // purgeOldest purges the oldest jobs while the limit is exceeded. If it stops at a job in its grace
 // period, it returns the end of that period, and otherwise 0.
 func purgeOldest(t *txn.Tx, q *dispatch.Queue, s record.JobState, k *dispatch.Retention) int64 {
-	for k.Exceeded(q.EndedTally(s)) && t.Retired < retireMax && !t.Spent() {
+	for k.Exceeded(q.EndedUsage(s)) && t.Retired < retireMax && !t.Spent() {
 		low := record.BigEndian.AppendUint64(record.KeyRetainedAll(q.ID, s), uint64(k.From))
 		var page []retained
 		t.Ascend(low, record.KeySetAside(q.ID, s, record.JobID{}), min(100, retireMax-t.Retired), func(key, _ []byte) {
@@ -149,7 +149,7 @@ func purgeOldest(t *txn.Tx, q *dispatch.Queue, s record.JobState, k *dispatch.Re
 		})
 		if len(page) == 0 { // the counters or the index are wrong
 			manage.Repair(t)
-			if k.Exceeded(q.EndedTally(s)) {
+			if k.Exceeded(q.EndedUsage(s)) {
 				k.Listed = false
 				k.Cursor = record.JobID{}
 				k.From = 0
@@ -157,10 +157,10 @@ func purgeOldest(t *txn.Tx, q *dispatch.Queue, s record.JobState, k *dispatch.Re
 			return 0
 		}
 		for _, r := range page {
-			if !k.Exceeded(q.EndedTally(s)) || t.Spent() {
+			if !k.Exceeded(q.EndedUsage(s)) || t.Spent() {
 				return 0
 			}
-			if grace := r.endedMS + dispatch.GraceMS; grace > t.Now && t.Since(meta.VersionRetentionGrace) && !k.Overfull(q.EndedTally(s)) {
+			if grace := r.endedMS + dispatch.GraceMS; grace > t.Now && t.Since(meta.VersionRetentionGrace) && !k.Overfull(q.EndedUsage(s)) {
 				return grace
 			}
 			j := t.Job(r.id)
@@ -179,7 +179,7 @@ func purgeOldest(t *txn.Tx, q *dispatch.Queue, s record.JobState, k *dispatch.Re
 			if setDescendantsAside(t, q, k, j) {
 				break // the page is outdated
 			}
-			t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: r.id})
+			t.ClearTimer(j.PurgeMS, record.TimerPurgeJob, record.TaskRef{Job: r.id})
 			manage.Purge(t, j)
 		}
 	}
@@ -202,7 +202,7 @@ func buildIndex(t *txn.Tx, q *dispatch.Queue, s record.JobState, k *dispatch.Ret
 			if j.State != s {
 				continue
 			}
-			if p := t.M.PlanOf(t, j.Graph, j.Namespace); p.Steps[0].Queue == q.ID && asideRecord(t, q, j) == nil {
+			if p := t.Env.PlanOf(t, j.Graph, j.Namespace); p.Steps[0].Queue == q.ID && asideRecord(t, q, j) == nil {
 				t.Set(record.KeyRetained(q.ID, s, j.FinishedMS, j.ID), nil)
 				if t.Since(meta.VersionKeepUnsettled) {
 					ExemptIfKept(t, t.Job(j.ID))
@@ -313,7 +313,7 @@ func recheckLater(t *txn.Tx, q *dispatch.Queue, j *job.Job, bytes uint64) {
 	e.Uint(bytes)
 	e.Int(due)
 	t.Set(record.KeySetAside(q.ID, j.State, j.ID), e)
-	t.SetTimer(due, record.DutyNeeded, record.TaskRef{Job: j.ID})
+	t.SetTimer(due, record.TimerRetentionExemption, record.TaskRef{Job: j.ID})
 }
 
 func decodeAside(b []byte) (bytes uint64, due int64) {
@@ -338,7 +338,7 @@ func dropAside(t *txn.Tx, q *dispatch.Queue, j *job.Job) {
 		return
 	}
 	bytes, due := decodeAside(b)
-	t.ClearTimer(due, record.DutyNeeded, record.TaskRef{Job: j.ID})
+	t.ClearTimer(due, record.TimerRetentionExemption, record.TaskRef{Job: j.ID})
 	t.Del(record.KeySetAside(q.ID, j.State, j.ID))
 	q.Keep(j.State).Aside.Sub(bytes)
 	t.SaveControl(q)
@@ -372,11 +372,11 @@ func FireNeeded(t *txn.Tx, id record.JobID) {
 // checkAside compares a queue's count of the jobs that are set aside with their records.
 func (c Checker) checkAside(q *dispatch.Queue, s record.JobState) {
 	var want dispatch.Usage
-	c.M.Stored().Scan(record.KeySetAside(q.ID, s, record.JobID{}), record.PrefixEnd(record.KeyRetainedAll(q.ID, s)), func(k, b []byte) bool {
+	c.Machine.Stored().Scan(record.KeySetAside(q.ID, s, record.JobID{}), record.PrefixEnd(record.KeyRetainedAll(q.ID, s)), func(k, b []byte) bool {
 		_, id := record.ParseRetained(k)
 		bytes, due := decodeAside(b)
 		want.Add(bytes)
-		c.Timers[string(record.KeyTimer(due, record.DutyNeeded, record.TaskRef{Job: id}))] = true
+		c.Timers[string(record.KeyTimer(due, record.TimerRetentionExemption, record.TaskRef{Job: id}))] = true
 		return true
 	})
 	if got := q.Keep(s).Aside; got != want {

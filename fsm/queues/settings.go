@@ -20,7 +20,7 @@ func SetQueue(t *txn.Tx, c *fsmpb.SetQueue) txn.Answer {
 	if !refusal.ValidName(c.Namespace) || !refusal.ValidName(c.Queue) {
 		return txn.Reject(refusal.CodeInvalid, "namespace and queue names must be 1 to 255 bytes, without control characters")
 	}
-	if r := t.M.CheckNames(c.Namespace, []string{c.Queue}, nil); r != nil {
+	if r := t.Env.CheckNames(c.Namespace, []string{c.Queue}, nil); r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	if a := c.GetAgeingMs(); a < -1 || a >= dispatch.AgeingOff {
@@ -30,7 +30,7 @@ func SetQueue(t *txn.Tx, c *fsmpb.SetQueue) txn.Answer {
 			dispatch.DefaultAgeingMS)
 	}
 	var old map[string]uint32
-	if q := t.M.FindQueue(c.Namespace, c.Queue); q != nil {
+	if q := t.Env.FindQueue(c.Namespace, c.Queue); q != nil {
 		old = q.Weights
 	}
 	weights, r := mergeWeights(old, c.Weights)
@@ -41,7 +41,7 @@ func SetQueue(t *txn.Tx, c *fsmpb.SetQueue) txn.Answer {
 		return txn.Answer{Refusal: r}
 	}
 	q := t.EnsureQueue(c.Namespace, c.Queue)
-	t.M.UseQueue(q)
+	t.Env.UseQueue(q)
 	setQuotaAndRetention(t, q, c)
 	if c.AgeingMs != nil {
 		q.AgeingMS = c.GetAgeingMs()
@@ -123,13 +123,13 @@ func setPaused(t *txn.Tx, q *dispatch.Queue, paused bool) {
 		t.SaveControl(q)
 	}
 	t.TouchQueue(q)
-	t.M.Look(q)
+	t.Env.Look(q)
 }
 
 // knownQueue returns the queue that an operator's command names. It rejects an unknown name instead
 // of creating the queue, because such a name is usually a typo.
 func knownQueue(t *txn.Tx, namespace, name string) (*dispatch.Queue, *refusal.Refusal) {
-	if q := t.M.FindQueue(namespace, name); q != nil && !q.Deleted {
+	if q := t.Env.FindQueue(namespace, name); q != nil && !q.Deleted {
 		return q, nil
 	}
 	return nil, refusal.New(refusal.CodeNotFound,

@@ -93,16 +93,16 @@ func (e *Encoder) List(v [][]byte) {
 }
 
 // Decoder reads the fields that an Encoder wrote. Errors are sticky: a failed read sets Bad, and
-// End reports it. B is the unread input, and What names the record in errors.
+// End reports it. Rest is the unread input, and What names the record in errors.
 type Decoder struct {
-	B    []byte
+	Rest []byte
 	What string
 	Bad  bool
 }
 
 // NewDecoder checks the version byte of b and returns a decoder for the fields that follow.
 func NewDecoder(what string, b []byte) *Decoder {
-	d := &Decoder{B: b, What: what}
+	d := &Decoder{Rest: b, What: what}
 	if d.Byte() != RecordVersion {
 		d.Bad = true
 	}
@@ -111,23 +111,23 @@ func NewDecoder(what string, b []byte) *Decoder {
 
 // Uint reads an unsigned varint.
 func (d *Decoder) Uint() uint64 {
-	v, n := binary.Uvarint(d.B)
+	v, n := binary.Uvarint(d.Rest)
 	if n <= 0 {
 		d.Bad = true
 		return 0
 	}
-	d.B = d.B[n:]
+	d.Rest = d.Rest[n:]
 	return v
 }
 
 // Int reads a signed varint.
 func (d *Decoder) Int() int64 {
-	v, n := binary.Varint(d.B)
+	v, n := binary.Varint(d.Rest)
 	if n <= 0 {
 		d.Bad = true
 		return 0
 	}
-	d.B = d.B[n:]
+	d.Rest = d.Rest[n:]
 	return v
 }
 
@@ -144,20 +144,20 @@ func (d *Decoder) Bool() bool { return d.Byte() != 0 }
 
 // Raw reads n bytes. The result aliases the input.
 func (d *Decoder) Raw(n int) []byte {
-	if n < 0 || n > len(d.B) {
+	if n < 0 || n > len(d.Rest) {
 		d.Bad = true
-		d.B = nil
+		d.Rest = nil
 		return nil
 	}
-	b := d.B[:n:n]
-	d.B = d.B[n:]
+	b := d.Rest[:n:n]
+	d.Rest = d.Rest[n:]
 	return b
 }
 
 // Bytes reads a length-prefixed byte string. The result aliases the input.
 func (d *Decoder) Bytes() []byte {
 	n := d.Uint()
-	if n > uint64(len(d.B)) {
+	if n > uint64(len(d.Rest)) {
 		d.Bad = true
 		return nil
 	}
@@ -184,7 +184,7 @@ func (d *Decoder) Fence() Fence { return Fence{Index: d.Uint(), Pos: d.U32()} }
 // Uints reads a list of unsigned varints.
 func (d *Decoder) Uints() []uint64 {
 	n := d.Uint()
-	if n == 0 || n > uint64(len(d.B)) {
+	if n == 0 || n > uint64(len(d.Rest)) {
 		d.Bad = d.Bad || n != 0
 		return nil
 	}

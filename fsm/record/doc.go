@@ -1,5 +1,5 @@
 // Package record (server internals) defines the building blocks of the stored state: identifiers
-// (JobID, TaskRef, Fence), the states of jobs, tasks and batches, the kinds of timers (Duty), the
+// (JobID, TaskRef, Fence), the states of jobs, tasks and batches, the kinds of timers, the
 // keyspace (keys.go), and the encoding of records (Encoder, Decoder). Each record type lives in the
 // package that owns it.
 //

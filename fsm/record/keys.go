@@ -62,9 +62,9 @@ import "encoding/binary"
 //	13 <graph>                             how many jobs refer to the graph
 //	14 <queue u32> <kind u32> <part u64> <prio u8> <seq u64> <shard u64>   runnable: task or group, in its lane
 //	1d <lane, as in 14> <place u64> <order u64> <shard u64>   runnable task that has kept its job's place
-//	15 <due u64> <duty u8> <ref>           timer
-//	33 <due u64> <duty u8> <ref>           timer by the wall clock
-//	3b 00..00 <duty u8> <ref>              timer that is held until the disk pause ends
+//	15 <due u64> <kind u8> <ref>           timer
+//	33 <due u64> <kind u8> <ref>           timer by the wall clock
+//	3b 00..00 <kind u8> <ref>              timer that is held until the disk pause ends
 //	16 <session u64>                       session
 //	17 <session u64> <index u64> <pos u32> lease
 //	18 <queue u32>                         queue
@@ -147,36 +147,36 @@ const (
 	TagBlob     = 0x1b
 	TagChunk    = 0x1c
 
-	TagSource   = 0x2f
-	TagReceipt  = 0x30
-	TagEndpoint = 0x31
-	TagDelivery = 0x32
-	TagControl  = 0x24
-	TagEnded    = 0x25
-	TagSchedule = 0x26
-	TagAgenda   = 0x27
-	TagRunning  = 0x28
-	TagZone     = 0x34
-	TagDead     = 0x29
-	TagRedrive  = 0x2a
-	TagToken    = 0x35
-	TagDeed     = 0x36
-	TagNodes    = 0x37
+	TagSource     = 0x2f
+	TagReceipt    = 0x30
+	TagEndpoint   = 0x31
+	TagDelivery   = 0x32
+	TagControl    = 0x24
+	TagEnded      = 0x25
+	TagSchedule   = 0x26
+	TagAgenda     = 0x27
+	TagRunning    = 0x28
+	TagZone       = 0x34
+	TagDead       = 0x29
+	TagRedrive    = 0x2a
+	TagToken      = 0x35
+	TagAuditEvent = 0x36
+	TagNodes      = 0x37
 
 	TagRemovedNode = 0x39
 
-	TagNamespace = 0x38
-	TagWaits     = 0x40
-	TagLetter    = 0x41
-	TagSignalKey = 0x42
-	TagLetters   = 0x43
-	TagBuffered  = 0x44
-	TagSubject   = 0x45
-	TagRequest   = 0x46
-	TagKeyQueue  = 0x47
-	TagOffer     = 0x48
-	TagStuck     = 0x4c
-	TagUncertain = 0x4e
+	TagNamespace      = 0x38
+	TagWaits          = 0x40
+	TagBufferedSignal = 0x41
+	TagSignalKey      = 0x42
+	TagSignalBuffer   = 0x43
+	TagBuffered       = 0x44
+	TagSubject        = 0x45
+	TagRequest        = 0x46
+	TagKeyQueue       = 0x47
+	TagOffer          = 0x48
+	TagStuck          = 0x4c
+	TagUncertain      = 0x4e
 
 	TagBound   = 0x50
 	TagCatalog = 0x51
@@ -376,29 +376,29 @@ func ParseRunnable(k []byte) runnableKey {
 }
 
 // KeyTimer returns the key of a timer that is due at an elapsed time.
-func KeyTimer(due int64, duty Duty, r TaskRef) []byte {
-	k := append(BigEndian.AppendUint64(NewKey(TagTimer), uint64(due)), byte(duty))
+func KeyTimer(due int64, kind TimerKind, r TaskRef) []byte {
+	k := append(BigEndian.AppendUint64(NewKey(TagTimer), uint64(due)), byte(kind))
 	return AppendRef(k, r)
 }
 
 // KeyWallTimer returns the key of a timer that is due at a wall-clock time.
-func KeyWallTimer(due int64, duty Duty, r TaskRef) []byte {
-	k := KeyTimer(due, duty, r)
+func KeyWallTimer(due int64, kind TimerKind, r TaskRef) []byte {
+	k := KeyTimer(due, kind, r)
 	k[0] = TagWall
 	return k
 }
 
 // KeyHeldTimer returns the key of a timer that is due when the disk pause ends.
-func KeyHeldTimer(duty Duty, r TaskRef) []byte {
-	k := KeyTimer(0, duty, r)
+func KeyHeldTimer(kind TimerKind, r TaskRef) []byte {
+	k := KeyTimer(0, kind, r)
 	k[0] = TagHeld
 	return k
 }
 
 // ParseTimer is the inverse of KeyTimer, KeyWallTimer and KeyHeldTimer.
-func ParseTimer(k []byte) (due int64, d Duty, r TaskRef) {
+func ParseTimer(k []byte) (due int64, d TimerKind, r TaskRef) {
 	r, _ = ParseRef(k[10:])
-	return int64(BigEndian.Uint64(k[1:])), Duty(k[9]), r
+	return int64(BigEndian.Uint64(k[1:])), TimerKind(k[9]), r
 }
 
 // KeySession returns the key of a worker session.

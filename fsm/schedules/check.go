@@ -13,7 +13,7 @@ import (
 // CheckJob records a job that its schedule must count as running.
 func (c Checker) CheckJob(j *job.Job) {
 	id := j.Opts.GetScheduleId()
-	if len(id) != 16 || !j.Active(c.M.Stored()) {
+	if len(id) != 16 || !j.Active(c.Machine.Stored()) {
 		return
 	}
 	if c.Memory[txn.MemorySchedules] == nil {
@@ -24,7 +24,7 @@ func (c Checker) CheckJob(j *job.Job) {
 
 // Check verifies the timers and counters of all schedules, and their index of running jobs.
 func (c Checker) Check() {
-	m := c.M
+	m := c.Machine
 	running := make(map[ScheduleID]uint64)
 	jobs, _ := c.Memory[txn.MemorySchedules].(map[string]bool)
 	for k := range jobs {
@@ -59,7 +59,7 @@ func (c Checker) Check() {
 }
 
 func (c Checker) checkCaches() {
-	cached := c.M.FeatureMemory(txn.MemorySchedules).(*memory)
+	cached := c.Machine.FeatureMemory(txn.MemorySchedules).(*memory)
 	for _, key := range slices.Collect(cached.decoded.Keys()) { // Get reorders the keys
 		c.Cached("schedule", keySchedule(key[0], key[1]), cached.decoded.Get(key).encode())
 	}
@@ -75,16 +75,16 @@ func (c Checker) checkProgress(s *schedule, a *progress, running uint64) {
 		c.Bad("schedule %s has %d running jobs and says %d", s.name, running, a.running)
 	}
 	if a.due == held {
-		c.Timers[string(record.KeyHeldTimer(record.DutyTick, s.id.ref()))] = true
+		c.Timers[string(record.KeyHeldTimer(record.TimerScheduledRun, s.id.ref()))] = true
 	} else if a.due != 0 && s.everyMS > 0 {
-		c.Timers[string(record.KeyTimer(a.due, record.DutyTick, s.id.ref()))] = true
+		c.Timers[string(record.KeyTimer(a.due, record.TimerScheduledRun, s.id.ref()))] = true
 	} else if a.due != 0 {
-		c.Timers[string(c.WallKey(a.due, record.DutyTick, s.id.ref()))] = true
+		c.Timers[string(c.WallKey(a.due, record.TimerScheduledRun, s.id.ref()))] = true
 	}
 	if a.release == held {
-		c.Timers[string(record.KeyHeldTimer(record.DutyRelease, s.id.ref()))] = true
+		c.Timers[string(record.KeyHeldTimer(record.TimerWaitingRun, s.id.ref()))] = true
 	} else if a.release != 0 {
-		c.Timers[string(record.KeyTimer(a.release, record.DutyRelease, s.id.ref()))] = true
+		c.Timers[string(record.KeyTimer(a.release, record.TimerWaitingRun, s.id.ref()))] = true
 	}
 	switch {
 	case (a.due != 0) != (a.next != 0), a.paused && a.next != 0:

@@ -74,7 +74,7 @@ func (a *progress) findNext(s *schedule) {
 }
 
 // WallSetBack starts a scan that adjusts all schedules to a wall clock that was set back.
-func WallSetBack(t *txn.Tx) { t.SetTimer(t.Now, record.DutySetBack, record.TaskRef{}) }
+func WallSetBack(t *txn.Tx) { t.SetTimer(t.Now, record.TimerClockSetBack, record.TaskRef{}) }
 
 // FireSetBack continues that scan with the schedules whose IDs follow the given one.
 func FireSetBack(t *txn.Tx, after ScheduleID) {
@@ -89,7 +89,7 @@ func FireSetBack(t *txn.Tx, after ScheduleID) {
 		}
 	}
 	if len(ids) == SetBackMax {
-		t.SetTimer(t.Now+1, record.DutySetBack, ids[len(ids)-1].ref())
+		t.SetTimer(t.Now+1, record.TimerClockSetBack, ids[len(ids)-1].ref())
 	}
 }
 
@@ -119,7 +119,7 @@ func (a *progress) encodePasses(e *record.Encoder) {
 }
 
 func (a *progress) decodePasses(d *record.Decoder) {
-	if len(d.B) == 0 {
+	if len(d.Rest) == 0 {
 		return
 	}
 	a.since = d.Int()

@@ -59,7 +59,7 @@ func SetSchedule(t *txn.Tx, c *fsmpb.SetSchedule) txn.Answer {
 		s.id = ScheduleID(sum[:16])
 	}
 	record.Must(s.derive()) // newSchedule has already run it
-	warnCronProblem(t.M.Logger(), s.namespace, s.name, s.cron)
+	warnCronProblem(t.Env.Logger(), s.namespace, s.name, s.cron)
 	t.Set(keySchedule(s.namespace, s.name), s.encode())
 	cache(t, s)
 	if old == nil {
@@ -164,7 +164,7 @@ func checkScheduledJob(t *txn.Tx, s *schedule, c *fsmpb.SetSchedule) *refusal.Re
 	if r := submit.CheckTaskTypes(t, graph, s.namespace); r != nil {
 		return r
 	}
-	return t.M.CheckNames(s.namespace, job.QueuesOf(graph), job.KindsOf(graph))
+	return t.Env.CheckNames(s.namespace, job.QueuesOf(graph), job.KindsOf(graph))
 }
 
 // nowToleranceMS is how far a start time may be from the present and still be taken to mean "now".
@@ -238,7 +238,7 @@ func DeleteSchedule(t *txn.Tx, c *fsmpb.DeleteSchedule) txn.Answer {
 	a.deleted = true
 	t.Del(keyProgress(s.id))
 	t.Del(keySchedule(s.namespace, s.name))
-	memoryOf(t.M).decoded.Delete([2]string{s.namespace, s.name})
+	memoryOf(t.Env).decoded.Delete([2]string{s.namespace, s.name})
 	t.Counters().SchedulesDeleted++
 	return txn.Answer{}
 }

@@ -136,12 +136,12 @@ func FireRelease(t *txn.Tx, id ScheduleID) {
 	}
 	if t.DiskPaused() {
 		a.release = held
-		t.HoldTimer(record.DutyRelease, a.id.ref())
+		t.HoldTimer(record.TimerWaitingRun, a.id.ref())
 		return
 	}
 	if busy(t, a) {
 		a.release = t.Now + stopRecheckMS
-		t.SetTimer(a.release, record.DutyRelease, a.id.ref())
+		t.SetTimer(a.release, record.TimerWaitingRun, a.id.ref())
 		return
 	}
 	at := a.waiting
@@ -187,7 +187,7 @@ func jobOver(t *txn.Tx, j *job.Job) {
 func releaseWaiting(t *txn.Tx, a *progress) {
 	if a.running == 0 && a.waiting != 0 && a.release == 0 {
 		a.release = t.Now
-		t.SetTimer(a.release, record.DutyRelease, a.id.ref())
+		t.SetTimer(a.release, record.TimerWaitingRun, a.id.ref())
 	}
 }
 
@@ -204,9 +204,9 @@ func dropWaiting(t *txn.Tx, a *progress) {
 // clearRelease removes the timer that starts the waiting run, if there is one.
 func clearRelease(t *txn.Tx, a *progress) {
 	if a.release == held {
-		t.ClearHeldTimer(record.DutyRelease, a.id.ref())
+		t.ClearHeldTimer(record.TimerWaitingRun, a.id.ref())
 	} else if a.release != 0 {
-		t.ClearTimer(a.release, record.DutyRelease, a.id.ref())
+		t.ClearTimer(a.release, record.TimerWaitingRun, a.id.ref())
 	}
 	a.release = 0
 }

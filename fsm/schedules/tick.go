@@ -38,11 +38,11 @@ func armAt(t *txn.Tx, s *schedule, a *progress, due int64) {
 	a.due, a.dirty = due, true
 	switch {
 	case due == held:
-		t.HoldTimer(record.DutyTick, a.id.ref())
+		t.HoldTimer(record.TimerScheduledRun, a.id.ref())
 	case s.everyMS > 0:
-		t.SetTimer(due, record.DutyTick, a.id.ref())
+		t.SetTimer(due, record.TimerScheduledRun, a.id.ref())
 	default:
-		t.SetWallTimer(due, record.DutyTick, a.id.ref())
+		t.SetWallTimer(due, record.TimerScheduledRun, a.id.ref())
 	}
 }
 
@@ -60,9 +60,9 @@ func disarm(t *txn.Tx, a *progress) {
 	case 0:
 		return
 	case held:
-		t.ClearHeldTimer(record.DutyTick, a.id.ref())
+		t.ClearHeldTimer(record.TimerScheduledRun, a.id.ref())
 	default:
-		t.ClearWallTimer(a.due, record.DutyTick, a.id.ref())
+		t.ClearWallTimer(a.due, record.TimerScheduledRun, a.id.ref())
 	}
 	a.due, a.dirty = 0, true
 }
@@ -139,7 +139,7 @@ func catchUp(t *txn.Tx, s *schedule, a *progress) int64 {
 	oldest := newest
 	if s.missed == fsmpb.Missed_MISSED_FIRE_ALL {
 		for n := uint32(1); n < s.missedMax; n++ {
-			t.Work++
+			t.TimerWork++
 			b := s.before(oldest)
 			if b < a.next {
 				break
@@ -150,7 +150,7 @@ func catchUp(t *txn.Tx, s *schedule, a *progress) int64 {
 	}
 	n := uint64(0)
 	for at := a.next; at != 0 && at < oldest && n < countMax; at = s.after(at) {
-		t.Work++
+		t.TimerWork++
 		n++
 	}
 	if n > 0 {
@@ -189,7 +189,7 @@ func submitRun(t *txn.Tx, s *schedule, a *progress, at int64, id record.JobID, o
 	case answer.Existing:
 		k.outcome = TickExisting
 	case outcome == TickFired:
-		t.Work += len(t.Job(answer.Job).Steps)
+		t.TimerWork += len(t.Job(answer.Job).Steps)
 		a.fired++
 		t.Counters().TicksFired++
 	}

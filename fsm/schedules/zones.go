@@ -83,7 +83,7 @@ func SetZones(t *txn.Tx, c *fsmpb.SetZones) txn.Answer {
 		rescan = rescan || old == nil || old.release <= z.Release // equal too: schedules from before version 2 may be stale
 	}
 	if rescan {
-		t.SetTimer(t.Now, record.DutyZones, record.TaskRef{})
+		t.SetTimer(t.Now, record.TimerZones, record.TaskRef{})
 	}
 	return txn.Answer{}
 }
@@ -121,7 +121,7 @@ func FireZones(t *txn.Tx, id ScheduleID, alone bool) {
 	for i, id := range ids {
 		updateRules(t, id)
 		if i == SetBackMax-1 || (i < len(ids)-1 && t.Spent()) {
-			t.SetTimer(t.Now+1, record.DutyZones, id.ref())
+			t.SetTimer(t.Now+1, record.TimerZones, id.ref())
 			return
 		}
 	}
@@ -147,14 +147,14 @@ func updateRules(t *txn.Tx, id ScheduleID) {
 	t.Spend(updateCost)
 	s := loadSchedule(t, a.namespace, a.name)
 	if a.due == held {
-		t.HoldTimer(record.DutyZones, record.TaskRef{Job: record.JobID(id), Step: 1})
+		t.HoldTimer(record.TimerZones, record.TaskRef{Job: record.JobID(id), Step: 1})
 		return
 	}
 	if a.next != 0 && a.next <= t.Wall { // a run is due but delayed: let it fire first, then try again
 		due := a.due
 		disarm(t, a)
 		armAt(t, s, a, due) // a timer from before version 2 uses elapsed time, which may be hours behind
-		t.SetWallTimer(due+1, record.DutyZones, record.TaskRef{Job: record.JobID(id), Step: 1})
+		t.SetWallTimer(due+1, record.TimerZones, record.TaskRef{Job: record.JobID(id), Step: 1})
 		return
 	}
 	next := *s

@@ -25,8 +25,8 @@ func (c Checker) expected() *expected {
 	}
 	e := &expected{waits: map[string]bool{}, due: map[record.JobID]bool{}, requests: map[record.KeyHash]int{}}
 	c.Memory[txn.MemorySignals] = e
-	c.M.Stored().Scan([]byte{record.TagTimer}, []byte{record.TagTimer + 1}, func(k, _ []byte) bool {
-		if _, d, ref := record.ParseTimer(k); d == record.DutySignals || d == record.DutySubject {
+	c.Machine.Stored().Scan([]byte{record.TagTimer}, []byte{record.TagTimer + 1}, func(k, _ []byte) bool {
+		if _, d, ref := record.ParseTimer(k); d == record.TimerJobSignals || d == record.TimerSubjectSignals {
 			c.Timers[string(k)], e.due[ref.Job] = true, true
 		}
 		return true
@@ -50,7 +50,7 @@ func (c Checker) CheckJob(j *job.Job) {
 		if sp.Step.Kind != dag.StepSignal {
 			continue
 		}
-		if c.M.Stored().Get(keyReceipt(ref)) != nil && j.ResultOf(c.M.Stored(), ref) == nil {
+		if c.Machine.Stored().Get(keyReceipt(ref)) != nil && j.ResultOf(c.Machine.Stored(), ref) == nil {
 			c.Bad("step %s has lost the signal that it took", ref)
 		}
 		if s.State != record.TaskWaiting {
@@ -65,7 +65,7 @@ func (c Checker) CheckJob(j *job.Job) {
 		}
 		if subject := c.ScalarOfInput(j, ref.Step, sp.Opts.Subject); subject != "" {
 			h := subjectOf(j.Namespace, sp.Step.Task, subject)
-			if key := keyWaits(h, s.Seq); listens(j, ref.Step) || c.M.Stored().Get(key) != nil {
+			if key := keyWaits(h, s.Seq); listens(j, ref.Step) || c.Machine.Stored().Get(key) != nil {
 				e.waits[string(key)] = true // a step that lost its select stays until firstWaiter drops it
 			}
 			if overdue && !e.due[record.JobID(h)] && c.scanFifo(prefixSubjectSignals(h)).count > 0 {
@@ -79,11 +79,11 @@ func (c Checker) CheckJob(j *job.Job) {
 func (c Checker) checkInbox(j *job.Job) map[string]bool {
 	names := make(map[string]bool)
 	low := record.KeyData(j.ID, record.PartSignal)
-	c.M.Stored().Scan(low, record.PrefixEnd(low), func(_, v []byte) bool {
+	c.Machine.Stored().Scan(low, record.PrefixEnd(low), func(_, v []byte) bool {
 		names[decodeSignal(bytes.Clone(v)).name] = true
 		return true
 	})
-	b := c.M.Stored().Get(keyInbox(j.ID))
+	b := c.Machine.Stored().Get(keyInbox(j.ID))
 	if len(names) > 0 && (j.State.Ended() || b != nil) {
 		c.Bad("job %s has signals outside its inbox", j.ID)
 	}
@@ -106,7 +106,7 @@ func (c Checker) checkInbox(j *job.Job) map[string]bool {
 
 // scanFifo computes the fifo that describes the records under a prefix.
 func (c Checker) scanFifo(prefix []byte) (q fifo) {
-	c.M.Stored().Scan(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool { q.note(seqOf(k)); return true })
+	c.Machine.Stored().Scan(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool { q.note(seqOf(k)); return true })
 	return q
 }
 
@@ -118,20 +118,20 @@ func (c Checker) Check() {
 		c.Bad("%d signals are buffered for jobs, whose inboxes list %d", n, e.buffered)
 	}
 	var got usage
-	c.M.Stored().Scan([]byte{record.TagLetter}, []byte{record.TagLetter + 1}, func(k, v []byte) bool {
+	c.Machine.Stored().Scan([]byte{record.TagBufferedSignal}, []byte{record.TagBufferedSignal + 1}, func(k, v []byte) bool {
 		l := decodeSignal(bytes.Clone(v))
 		if l.request != (record.KeyHash{}) {
 			e.requests[l.request]++
 		}
 		got.n, got.bytes = got.n+1, got.bytes+uint64(len(v))
-		c.Timers[string(record.KeyTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(k[1:17]), Shard: seqOf(k)}))] = true
+		c.Timers[string(record.KeyTimer(l.until, record.TimerBufferedSignal, record.TaskRef{Job: record.JobID(k[1:17]), Shard: seqOf(k)}))] = true
 		return true
 	})
 	c.checkRequests()
-	if want := decodeUsage(c.M.Stored().Get(keyUsage())); got != want {
+	if want := decodeUsage(c.Machine.Stored().Get(keyUsage())); got != want {
 		c.Bad("%+v signals are kept, and it says %+v", got, want)
 	}
-	c.M.Stored().Scan([]byte{record.TagSubject}, []byte{record.TagSubject + 1}, func(k, v []byte) bool {
+	c.Machine.Stored().Scan([]byte{record.TagSubject}, []byte{record.TagSubject + 1}, func(k, v []byte) bool {
 		h := record.KeyHash(k[1:])
 		want := *decodeSubjectIndex(v)
 		got := subjectIndex{c.scanFifo(prefixSubjectSignals(h)), c.scanFifo(prefixWaits(h)), want.namespace}
@@ -140,8 +140,8 @@ func (c Checker) Check() {
 		}
 		return true
 	})
-	c.M.Stored().Scan([]byte{record.TagSignalKey}, []byte{record.TagSignalKey + 1}, func(k, v []byte) bool {
-		c.Timers[string(record.KeyTimer(decodeDedup(bytes.Clone(v)).until, record.DutySignalKey, record.TaskRef{Job: record.JobID(k[1:17])}))] = true
+	c.Machine.Stored().Scan([]byte{record.TagSignalKey}, []byte{record.TagSignalKey + 1}, func(k, v []byte) bool {
+		c.Timers[string(record.KeyTimer(decodeDedup(bytes.Clone(v)).until, record.TimerSignalKey, record.TaskRef{Job: record.JobID(k[1:17])}))] = true
 		return true
 	})
 }

@@ -15,7 +15,7 @@ func repeated(t *txn.Tx, key string, h record.KeyHash, sinceMS int64) (o dedupRe
 	}
 	o = decodeDedup(b)
 	if t.Since(meta.VersionSignalBuffers) && o.until-keptMS < sinceMS {
-		t.ClearTimer(o.until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
+		t.ClearTimer(o.until, record.TimerSignalKey, record.TaskRef{Job: record.JobID(h)})
 		t.Del(keyDedup(h))
 		return o, false
 	}
@@ -36,7 +36,7 @@ func rememberIn(t *txn.Tx, namespace, key string, h record.KeyHash) {
 func storeDedup(t *txn.Tx, h record.KeyHash, o dedupRecord) {
 	o.until = t.Now + keptMS
 	t.Set(keyDedup(h), o.encode())
-	t.SetTimer(o.until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
+	t.SetTimer(o.until, record.TimerSignalKey, record.TaskRef{Job: record.JobID(h)})
 }
 
 // dedupRecord is the record of a deduplication key that has been used.
@@ -66,13 +66,13 @@ func (o dedupRecord) encode() []byte {
 func decodeDedup(b []byte) (o dedupRecord) {
 	d := record.NewDecoder("signal key", b)
 	o.until = int64(d.Uint())
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		copy(o.job[:], d.Raw(len(o.job)))
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		o.namespace = d.Str()
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		o.sum = d.Uint()
 	}
 	d.End()
@@ -86,7 +86,7 @@ func FireKey(t *txn.Tx, h record.KeyHash) { t.Del(keyDedup(h)) }
 // stored is its record.
 func DropKeyIn(t *txn.Tx, namespace string, h record.KeyHash, stored []byte) {
 	if o := decodeDedup(stored); o.namespace == namespace {
-		t.ClearTimer(o.until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
+		t.ClearTimer(o.until, record.TimerSignalKey, record.TaskRef{Job: record.JobID(h)})
 		t.Del(keyDedup(h))
 	}
 }

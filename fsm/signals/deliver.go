@@ -42,7 +42,7 @@ func StepWaits(t *txn.Tx, j *job.Job, i uint32) {
 		buffered = buffered || x.signals.count > 0
 	}
 	if buffered {
-		t.SetPromptTimer(record.DutySignals, record.TaskRef{Job: j.ID})
+		t.SetPromptTimer(record.TimerJobSignals, record.TaskRef{Job: j.ID})
 	}
 }
 
@@ -67,7 +67,7 @@ func deliverBuffered(t *txn.Tx, j *job.Job) {
 	wakeFunctions(t, j)
 	for deliverOldest(t, j, false) {
 		if t.Spent() {
-			t.SetTimerSoon(record.DutySignals, record.TaskRef{Job: j.ID})
+			t.SetTimerSoon(record.TimerJobSignals, record.TaskRef{Job: j.ID})
 			return
 		}
 	}
@@ -132,7 +132,7 @@ func deliverOldest(t *txn.Tx, j *job.Job, urgent bool) bool {
 		return false
 	}
 	if !urgent && j.Plan.Graph.Races() && rivalDeferred(j) {
-		t.SetTimerSoon(record.DutySignals, record.TaskRef{Job: j.ID})
+		t.SetTimerSoon(record.TimerJobSignals, record.TaskRef{Job: j.ID})
 		return false
 	}
 	var l *bufferedSignal

@@ -29,7 +29,7 @@ func keepSubmission(t *txn.Tx, j *job.Job, c *fsmpb.SubmitJob, opts *fsmpb.JobOp
 	opts = proto.CloneOf(opts)
 	opts.Batch = nil // the batch may have finished by then
 	kept := &fsmpb.SubmitJob{Input: &fsmpb.Value{Inline: input}, NotBeforeMs: c.NotBeforeMs, RetainMs: c.RetainMs, Options: marshal(opts)}
-	if t.M.GraphHash(c.Graph) != j.Graph {
+	if t.Env.GraphHash(c.Graph) != j.Graph {
 		kept.Graph = c.Graph
 	}
 	b := marshal(kept)
@@ -127,7 +127,7 @@ func startNext(t *txn.Tx, j *job.Job, in *inbox) {
 	in.next = next.ID
 	saveInbox(t, j, in)
 	saveInbox(t, next, heir)
-	t.SetPromptTimer(record.DutySignals, record.TaskRef{Job: next.ID})
+	t.SetPromptTimer(record.TimerJobSignals, record.TaskRef{Job: next.ID})
 }
 
 // chain returns the ID and creation time of the first job in the chain of jobs whose signals j has

@@ -71,7 +71,7 @@ func FunctionContinued(t *txn.Tx, j *job.Job) {
 func wakeFunctions(t *txn.Tx, j *job.Job) {
 	for _, i := range j.Plan.Graph.FunctionSteps() {
 		if j.Steps[i].State == record.TaskWaiting {
-			t.SetPromptTimer(record.DutyMany, j.Ref(uint32(i)))
+			t.SetPromptTimer(record.TimerChildJobs, j.Ref(uint32(i)))
 		}
 	}
 }
@@ -89,7 +89,7 @@ func functionReceives(t *txn.Tx, j *job.Job, name string) (may, waits bool) {
 
 // declaresFunction reports whether the defaults of a graph's tasks will make one of them a function.
 func declaresFunction(t *txn.Tx, namespace string, g *dag.Graph) bool {
-	declared := t.M.Declarations().ForQueues(namespace)
+	declared := t.Env.Declarations().ForQueues(namespace)
 	return slices.ContainsFunc(g.Steps, func(s dag.Step) bool {
 		o, _ := declared(s.Task, s.Options.Queue)
 		return o.Durable && s.Kind == dag.StepTask && s.Undo == nil && !s.Finally

@@ -80,13 +80,13 @@ func decodeInbox(b []byte) *inbox {
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
 		in.queues = append(in.queues, queue{name: d.Str(), id: d.Uint(), fifo: decodeFifo(d)})
 	}
-	for i := 0; i < len(in.queues) && len(d.B) > 0; i++ {
+	for i := 0; i < len(in.queues) && len(d.Rest) > 0; i++ {
 		in.queues[i].plainFrom = d.Uint()
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		in.directNames = d.Strs()
 	}
-	in.hasLinkHistory = len(d.B) > 0 && d.Bool()
+	in.hasLinkHistory = len(d.Rest) > 0 && d.Bool()
 	d.End()
 	return in
 }

@@ -84,7 +84,7 @@ func decodeLink(b []byte) *Link {
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
 		l.Answers = append(l.Answers, Offer{d.Str(), d.Bytes()})
 	}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		l.question = &questionRef{step: d.U32(), entry: d.Uint()}
 		copy(l.question.id[:], d.Raw(len(l.question.id)))
 	}

@@ -42,7 +42,7 @@ func decodeReceipt(b []byte) *receipt {
 	r := &receipt{seq: d.Uint()}
 	copy(r.subject[:], d.Raw(len(r.subject)))
 	r.lostRace, r.returned = d.U32(), d.Bool()
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		copy(r.request[:], d.Raw(len(r.request)))
 	}
 	d.End()
@@ -107,7 +107,7 @@ func putBack(t *txn.Tx, j *job.Job, i uint32, r *receipt) {
 	l := &bufferedSignal{name: j.Plan.Steps[i].Step.Task, value: resultOf(t, j, i), rendered: true, request: noteReturned(t, j, r.request)}
 	if r.subject != (record.KeyHash{}) {
 		bufferForSubject(t, j.Namespace, r.subject, r.seq, l)
-		t.SetPromptTimer(record.DutySubject, record.TaskRef{Job: record.JobID(r.subject)})
+		t.SetPromptTimer(record.TimerSubjectSignals, record.TaskRef{Job: record.JobID(r.subject)})
 		return
 	}
 	in := loadInbox(t, j)

@@ -53,11 +53,11 @@ func (l *bufferedSignal) encode() []byte {
 func decodeSignal(b []byte) *bufferedSignal {
 	d := record.NewDecoder("signal", b)
 	l := &bufferedSignal{name: d.Str(), value: d.Bytes(), by: d.Str(), key: d.Str(), link: d.Str(), at: d.Int(), until: d.Int()}
-	l.rendered = len(d.B) > 0 && d.Bool()
-	if len(d.B) > 0 {
+	l.rendered = len(d.Rest) > 0 && d.Bool()
+	if len(d.Rest) > 0 {
 		copy(l.request[:], d.Raw(len(l.request)))
 	}
-	l.direct = len(d.B) > 0 && d.Bool()
+	l.direct = len(d.Rest) > 0 && d.Bool()
 	d.End()
 	return l
 }
@@ -107,7 +107,7 @@ func hashKey(tag byte, h record.KeyHash) []byte { return append(record.NewKey(ta
 
 func prefixWaits(h record.KeyHash) []byte { return hashKey(record.TagWaits, h) }
 
-func prefixSubjectSignals(h record.KeyHash) []byte { return hashKey(record.TagLetter, h) }
+func prefixSubjectSignals(h record.KeyHash) []byte { return hashKey(record.TagBufferedSignal, h) }
 
 func keyWaits(h record.KeyHash, seq uint64) []byte { return keyAt(prefixWaits(h), seq) }
 
@@ -119,9 +119,9 @@ func keySubject(h record.KeyHash) []byte { return hashKey(record.TagSubject, h) 
 
 func keyDedup(h record.KeyHash) []byte { return hashKey(record.TagSignalKey, h) }
 
-func keyUsage() []byte { return record.NewKey(record.TagLetters) }
+func keyUsage() []byte { return record.NewKey(record.TagSignalBuffer) }
 
-func keyIndexedFrom() []byte { return append(record.NewKey(record.TagLetters), 'i') }
+func keyIndexedFrom() []byte { return append(record.NewKey(record.TagSignalBuffer), 'i') }
 
 func prefixBuffered(queue uint64) []byte {
 	return record.BigEndian.AppendUint64(record.NewKey(record.TagBuffered), queue)

@@ -19,7 +19,7 @@ func countReply(t *txn.Tx, j *job.Job, q *Request) {
 
 func uncountReply(t *txn.Tx, q *Request) {
 	if q.account != 0 {
-		t.ChargeReplies(t.M.QueueByID(q.account), -int64(len(q.Value)))
+		t.ChargeReplies(t.Env.QueueByID(q.account), -int64(len(q.Value)))
 		q.account = 0
 	}
 }

@@ -107,14 +107,14 @@ func saveRequest(t *txn.Tx, id record.KeyHash, q *Request) {
 // conclude stores the outcome of a request and wakes its callers.
 func conclude(t *txn.Tx, id record.KeyHash, q *Request, outcome RequestState) {
 	if q.until != 0 {
-		t.ClearTimer(q.until, record.DutyRequest, record.TaskRef{Job: record.JobID(id)})
+		t.ClearTimer(q.until, record.TimerRequest, record.TaskRef{Job: record.JobID(id)})
 	}
 	q.State, q.place, q.until = outcome, 0, t.Now+outcomeKeptMS
-	t.SetTimer(q.until, record.DutyRequest, record.TaskRef{Job: record.JobID(id)})
+	t.SetTimer(q.until, record.TimerRequest, record.TaskRef{Job: record.JobID(id)})
 	saveRequest(t, id, q)
 	t.Result.Concluded = append(t.Result.Concluded, record.JobID(id))
 	if !q.waiter.Job.IsZero() {
-		t.SetPromptTimer(record.DutyMany, q.waiter)
+		t.SetPromptTimer(record.TimerChildJobs, q.waiter)
 	}
 }
 
@@ -132,7 +132,7 @@ func FireRequest(t *txn.Tx, id record.KeyHash) {
 // stored is its record. Precondition: the namespace has no jobs and no buffered signals left.
 func DropRequestIn(t *txn.Tx, namespace string, id record.KeyHash, stored []byte) {
 	if q := decodeRequest(stored); q.Namespace == namespace && q.State != RequestPending {
-		t.ClearTimer(q.until, record.DutyRequest, record.TaskRef{Job: record.JobID(id)})
+		t.ClearTimer(q.until, record.TimerRequest, record.TaskRef{Job: record.JobID(id)})
 		uncountReply(t, q)
 		t.Del(keyRequest(id))
 	}

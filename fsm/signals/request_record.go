@@ -66,10 +66,10 @@ func decodeRequest(b []byte) *Request {
 	copy(q.Job[:], d.Raw(len(q.Job)))
 	q.Value, q.ErrorType, q.Reason = bytes.Clone(d.Some()), d.Str(), d.Str()
 	q.consumed, q.place, q.until = d.Bool(), d.Uint(), d.Int()
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		q.waiter, _ = record.ParseRef(d.Raw(record.RefBytes))
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		q.account = d.U32()
 	}
 	d.Bad = d.Bad || q.State > RequestDropped
@@ -92,7 +92,7 @@ func decodeUnanswered(b []byte) fifo {
 
 func keyRequest(id record.KeyHash) []byte { return hashKey(record.TagRequest, id) }
 
-func prefixAllQueuedRequests() []byte { return append(record.NewKey(record.TagLetters), 'r') }
+func prefixAllQueuedRequests() []byte { return append(record.NewKey(record.TagSignalBuffer), 'r') }
 
 func prefixQueuedRequests(queue uint64) []byte {
 	return record.BigEndian.AppendUint64(prefixAllQueuedRequests(), queue)
@@ -121,7 +121,7 @@ func (v View) Request(namespace string, id record.KeyHash) (q *Request, err erro
 
 // checkUnanswered verifies the list of the requests that a job has consumed and not answered.
 func (c Checker) checkUnanswered(j *job.Job) {
-	disk, prefix := c.M.Stored(), prefixUnanswered(j.ID)
+	disk, prefix := c.Machine.Stored(), prefixUnanswered(j.ID)
 	var list fifo
 	if b := disk.Get(keyUnanswered(j.ID)); b != nil {
 		list = decodeUnanswered(b)
@@ -141,7 +141,7 @@ func (c Checker) checkUnanswered(j *job.Job) {
 
 // checkQueuedRequests verifies that the requests in a queue of a job's inbox are marked.
 func (c Checker) checkQueuedRequests(j *job.Job, q *queue) {
-	disk := c.M.Stored()
+	disk := c.Machine.Stored()
 	disk.Scan(q.prefix(), record.PrefixEnd(q.prefix()), func(k, v []byte) bool {
 		id := decodeSignal(bytes.Clone(v)).request
 		if id == (record.KeyHash{}) {
@@ -163,12 +163,12 @@ func (c Checker) checkRequests() {
 		c.Bad("%d buffered signals are marked as requests, and %d are", n, e.queuedRequests)
 	}
 	pending, stored := 0, map[uint32]uint64{}
-	c.M.Stored().Scan([]byte{record.TagRequest}, []byte{record.TagRequest + 1}, func(k, v []byte) bool {
+	c.Machine.Stored().Scan([]byte{record.TagRequest}, []byte{record.TagRequest + 1}, func(k, v []byte) bool {
 		id, q, want := record.KeyHash(k[1:]), decodeRequest(v), 0
 		if q.State == RequestPending {
 			want = 1
 		} else {
-			c.Timers[string(record.KeyTimer(q.until, record.DutyRequest, record.TaskRef{Job: record.JobID(id)}))] = true
+			c.Timers[string(record.KeyTimer(q.until, record.TimerRequest, record.TaskRef{Job: record.JobID(id)}))] = true
 		}
 		pending += want
 		stored[q.account] += uint64(len(q.Value))
@@ -177,7 +177,7 @@ func (c Checker) checkRequests() {
 		}
 		return true
 	})
-	for _, q := range c.M.AllQueues()[1:] {
+	for _, q := range c.Machine.AllQueues()[1:] {
 		if q.ReplyBytes != stored[q.ID] {
 			c.Bad("queue %s has %d bytes of replies and says %d", q.Name, stored[q.ID], q.ReplyBytes)
 		}

@@ -93,7 +93,7 @@ func checkStart(t *txn.Tx, c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptio
 	if _, ok := record.JobIDOf(s.Job); !ok || s.Namespace != c.Namespace {
 		return to, nil, refusal.New(refusal.CodeInvalid, "a job that a signal starts needs an id, and must be in the signal's namespace")
 	}
-	graph, err := t.Graph(t.M.GraphHash(s.Graph), s.Graph)
+	graph, err := t.Graph(t.Env.GraphHash(s.Graph), s.Graph)
 	if err != nil {
 		return to, nil, refusal.New(refusal.CodeInvalid, "the graph cannot be used: %v", err)
 	}

@@ -69,8 +69,8 @@ func toSubject(t *txn.Tx, c *fsmpb.SendSignal, key string, l *bufferedSignal) tx
 	return txn.Answer{Job: waiter.ID, State: waiter.State}
 }
 
-// FireLetter deletes a signal for a subject that no step has received within a week.
-func FireLetter(t *txn.Tx, h record.KeyHash, seq uint64) {
+// ExpireBuffered deletes a signal for a subject that no step has received within a week.
+func ExpireBuffered(t *txn.Tx, h record.KeyHash, seq uint64) {
 	b := t.Get(keySubjectSignal(h, seq))
 	if b == nil {
 		return
@@ -116,7 +116,7 @@ func (x *subjectIndex) encode() []byte {
 func decodeSubjectIndex(b []byte) *subjectIndex {
 	d := record.NewDecoder("subject index", b)
 	x := &subjectIndex{signals: decodeFifo(d), waits: decodeFifo(d)}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		x.namespace = d.Str()
 	}
 	d.End()
@@ -167,7 +167,7 @@ func bufferForSubject(t *txn.Tx, namespace string, h record.KeyHash, seq uint64,
 	push(t, &x.signals, prefixSubjectSignals(h), seq, b)
 	saveSubject(t, h, x)
 	addUsage(t, +1, len(b))
-	t.SetTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seq})
+	t.SetTimer(l.until, record.TimerBufferedSignal, record.TaskRef{Job: record.JobID(h), Shard: seq})
 }
 
 // popForSubject removes and returns a subject's oldest signal. Precondition: there is one.
@@ -177,7 +177,7 @@ func popForSubject(t *txn.Tx, h record.KeyHash) (seq uint64, l *bufferedSignal) 
 	saveSubject(t, h, x)
 	addUsage(t, -1, len(b))
 	l = decodeSignal(b)
-	t.ClearTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seq})
+	t.ClearTimer(l.until, record.TimerBufferedSignal, record.TaskRef{Job: record.JobID(h), Shard: seq})
 	return seq, l
 }
 
@@ -232,7 +232,7 @@ func serveSubject(t *txn.Tx, h record.KeyHash) {
 			return
 		}
 		if !deliverOldest(t, j, false) || (t.Spent() && loadSubject(t, h).signals.count > 0) {
-			t.SetTimerSoon(record.DutySubject, record.TaskRef{Job: record.JobID(h)})
+			t.SetTimerSoon(record.TimerSubjectSignals, record.TaskRef{Job: record.JobID(h)})
 			return
 		}
 	}

@@ -75,7 +75,7 @@ func toSubjectV4(t *txn.Tx, c *fsmpb.SendSignal, l *bufferedSignal) txn.Answer {
 	b, seq := l.encode(), t.NextSeq()
 	t.Set(keySubjectSignal(h, seq), b)
 	addUsage(t, +1, len(b))
-	t.SetTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seq})
+	t.SetTimer(l.until, record.TimerBufferedSignal, record.TaskRef{Job: record.JobID(h), Shard: seq})
 	return txn.Answer{}
 }
 
@@ -111,7 +111,7 @@ func stepWaitsV4(t *txn.Tx, j *job.Job, i uint32) {
 		size = len(v)
 	})
 	if taken != nil {
-		t.ClearTimer(taken.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seqOf(found)})
+		t.ClearTimer(taken.until, record.TimerBufferedSignal, record.TaskRef{Job: record.JobID(h), Shard: seqOf(found)})
 		t.Del(found)
 		addUsage(t, -1, size)
 		workflow.CompleteWait(t, j, i, taken.doc())

@@ -219,7 +219,7 @@ func decodeLogChunk(b []byte) *logChunk {
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
 		c.lines = append(c.lines, &fsmpb.LogLine{TimeMs: d.Int(), Level: int32(d.Int()), Text: d.Str()})
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		c.run = d.Uint()
 	}
 	d.End()

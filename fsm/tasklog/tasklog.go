@@ -29,7 +29,7 @@ func For(c *kernel.Checker) Checker { return Checker{c} }
 
 // CheckJob compares the chunks of a job's log with the headers of the job and of its tasks.
 func (c Checker) CheckJob(j *job.Job) {
-	head := c.M.Stored().Get(record.KeyJobLog(j.ID))
+	head := c.Machine.Stored().Get(record.KeyJobLog(j.ID))
 	if (head != nil) != j.Logged {
 		c.Bad("job %s logged: %v, and a log: %v", j.ID, j.Logged, head != nil)
 	}
@@ -40,7 +40,7 @@ func (c Checker) CheckJob(j *job.Job) {
 	var total uint64
 	chunks := make(map[uint64]chunkInfo)
 	first, last := record.KeyLogChunk(j.ID, 0), record.KeyLogChunk(j.ID, ^uint64(0))
-	c.M.Stored().Scan(first, last, func(k, b []byte) bool {
+	c.Machine.Stored().Scan(first, last, func(k, b []byte) bool {
 		n := record.ParseLogChunk(k)
 		if n < l.First || n >= l.Next {
 			c.Bad("chunk %d of the log of job %s is not in [%d, %d)", n, j.ID, l.First, l.Next)
@@ -53,7 +53,7 @@ func (c Checker) CheckJob(j *job.Job) {
 		c.Bad("the log of job %s has %d bytes and says %d, of %d", j.ID, total, l.Bytes, LogJobMax)
 	}
 	prefix := record.KeyTaskLog(record.TaskRef{Job: j.ID})[:19]
-	c.M.Stored().Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
+	c.Machine.Stored().Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
 		ref, task := record.ParseTaskLog(k), decodeTaskLog(bytes.Clone(b))
 		var sum uint64
 		for _, p := range task.chunks {

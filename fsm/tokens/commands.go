@@ -45,7 +45,7 @@ func SetToken(t *txn.Tx, c *fsmpb.SetToken) txn.Answer {
 		return txn.Answer{Refusal: r}
 	}
 	next := &Token{Name: c.Name, Sum: [32]byte(c.Sha256), Role: role, CreatedMS: t.Wall, ExpiresMS: c.ExpiresMs, Bound: bound}
-	set := currentSet(t.M).Load()
+	set := currentSet(t.Env).Load()
 	if set == nil {
 		if !next.permanentAdmin() {
 			return txn.Reject(refusal.CodeConflict,
@@ -95,7 +95,7 @@ func storeToken(t *txn.Tx, next *Token, old map[string]*Token, nodeKey []byte) t
 // Refusals: NOT_FOUND, CONFLICT (it is the last admin token without an expiry, and other tokens
 // exist).
 func DeleteToken(t *txn.Tx, c *fsmpb.DeleteToken) txn.Answer {
-	set := currentSet(t.M).Load()
+	set := currentSet(t.Env).Load()
 	if set == nil || set.all[c.Name] == nil {
 		return txn.Reject(refusal.CodeNotFound, "there is no token %q: `fanfold token list` lists them", refusal.Truncate(c.Name, 255))
 	}

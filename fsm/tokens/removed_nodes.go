@@ -23,7 +23,7 @@ func SetNodeRemoved(t *txn.Tx, c *fsmpb.SetNodeRemoved) txn.Answer {
 	case !refusal.ValidName(c.Node):
 		return txn.Reject(refusal.CodeInvalid, "a node ID must be 1 to 255 bytes without control characters")
 	}
-	slot := &memoryOf(t.M).removed
+	slot := &memoryOf(t.Env).removed
 	removed := maps.Clone(*slot.Load())
 	if c.Removed {
 		removed[c.Node] = true

@@ -84,7 +84,7 @@ func decodeToken(name string, b []byte) *Token {
 	t.Role = Role(d.Byte())
 	t.CreatedMS = d.Int()
 	t.ExpiresMS = d.Int()
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		t.Namespaces, t.Queues = d.Strs(), d.Strs()
 	}
 	d.End()

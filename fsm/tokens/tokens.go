@@ -45,7 +45,7 @@ func Load(m *kernel.Machine) {
 // store right after the entry. Otherwise a later rollback would briefly expose the previous tokens
 // again.
 func publish(t *txn.Tx, s *Set) {
-	currentSet(t.M).Store(s)
+	currentSet(t.Env).Store(s)
 	t.EndBatch()
 }
 
@@ -68,8 +68,8 @@ func Of(m *kernel.Machine) *Set { return currentSet(m).Load() }
 // ones, and verifies that a permanent admin token exists if any token does.
 func (c Checker) Check() {
 	stored, hasAdmin := 0, false
-	set := currentSet(c.M).Load()
-	c.M.Stored().Scan([]byte{record.TagToken}, []byte{record.TagToken + 1}, func(k, b []byte) bool {
+	set := currentSet(c.Machine).Load()
+	c.Machine.Stored().Scan([]byte{record.TagToken}, []byte{record.TagToken + 1}, func(k, b []byte) bool {
 		t := decodeToken(parseToken(k), b)
 		stored++
 		hasAdmin = hasAdmin || t.permanentAdmin()
@@ -78,10 +78,10 @@ func (c Checker) Check() {
 		}
 		return true
 	})
-	if nodeKey := decodeNodeKey(c.M.Stored().Get(keyNodes())); (set == nil && nodeKey != nil) || (set != nil && !bytes.Equal(nodeKey, set.nodeKey)) {
+	if nodeKey := decodeNodeKey(c.Machine.Stored().Get(keyNodes())); (set == nil && nodeKey != nil) || (set != nil && !bytes.Equal(nodeKey, set.nodeKey)) {
 		c.Bad("what nodes know each other by is stored and not that in memory")
 	}
-	if !maps.Equal(storedRemovedNodes(c.M), *memoryOf(c.M).removed.Load()) {
+	if !maps.Equal(storedRemovedNodes(c.Machine), *memoryOf(c.Machine).removed.Load()) {
 		c.Bad("the stored removed nodes are not those in memory")
 	}
 	if stored != len(set.List()) || (stored > 0 && !hasAdmin) {

@@ -9,7 +9,7 @@ import (
 // reports whether compensation explains why the job is idle.
 func (c Checker) CheckJob(j *job.Job) (held bool) {
 	if len(j.Opts.UndoOf) == 0 {
-		u := job.ReadCompensation(c.M.Stored(), j.ID)
+		u := job.ReadCompensation(c.Machine.Stored(), j.ID)
 		if u == nil {
 			return false
 		}
@@ -21,13 +21,13 @@ func (c Checker) CheckJob(j *job.Job) (held bool) {
 		}
 		return u.State == job.CompensationRunning
 	}
-	u := job.ReadCompensation(c.M.Stored(), record.JobID(j.Opts.UndoOf))
+	u := job.ReadCompensation(c.Machine.Stored(), record.JobID(j.Opts.UndoOf))
 	if u != nil && u.By == j.ID && u.State != 0 && !j.State.Ended() != (u.State == job.CompensationRunning) {
 		c.Bad("job %s undoes another and is %s, and that says %s", j.ID, j.State, u.State)
 	}
 	prefix := []byte{record.TagTimer}
-	c.M.Stored().Scan(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool {
-		if _, d, ref := record.ParseTimer(k); d == record.DutyUndo && ref.Job == j.ID && ref.Shard == timerStart {
+	c.Machine.Stored().Scan(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool {
+		if _, d, ref := record.ParseTimer(k); d == record.TimerCompensation && ref.Job == j.ID && ref.Shard == timerStart {
 			held = true
 		}
 		return !held

@@ -45,14 +45,14 @@ func For(c *kernel.Checker) Checker { return Checker{c} }
 // job.
 const pollMS = 250
 
-// The purpose of a DutyUndo timer, kept in the Shard of its reference. The numbers are stored.
+// The purpose of a TimerCompensation timer, kept in the Shard of its reference. The numbers are stored.
 const (
 	timerStart    = 0 // a compensation job checks whether it can start
 	timerChildren = 1 // a step that compensates child jobs continues
 	timerLosers   = 2 // a running job compensates the losers of its races
 )
 
-// Fire handles a DutyUndo timer. The job may have ended, or its id may have been reused.
+// Fire handles a TimerCompensation timer. The job may have ended, or its id may have been reused.
 func Fire(t *txn.Tx, ref record.TaskRef) {
 	j := t.Job(ref.Job)
 	switch {
@@ -71,8 +71,8 @@ func Fire(t *txn.Tx, ref record.TaskRef) {
 // setTimerSoon sets a timer for the next entry.
 func setTimerSoon(t *txn.Tx, ref record.TaskRef, timer uint64) {
 	ref.Shard = timer
-	if due := t.Now + 1; t.Get(record.KeyTimer(due, record.DutyUndo, ref)) == nil {
-		t.SetTimer(due, record.DutyUndo, ref)
+	if due := t.Now + 1; t.Get(record.KeyTimer(due, record.TimerCompensation, ref)) == nil {
+		t.SetTimer(due, record.TimerCompensation, ref)
 	}
 }
 
@@ -88,7 +88,7 @@ func recordOf(t *txn.Tx, j *job.Job) *job.Compensation {
 // the record keeps its old format (Marked is false) until a retry of the job converts it.
 func save(t *txn.Tx, j *job.Job, u *job.Compensation) {
 	u.Marked = u.Marked || (t.Since(meta.VersionNestedSagas) && u.State != job.CompensationDone)
-	t.SetUndoing(j.ID, u)
+	t.SetCompensation(j.ID, u)
 	t.MarkChanged(j)
 }
 
@@ -208,7 +208,7 @@ func JobDue(t *txn.Tx, j *job.Job) (held bool) {
 	if !JobHeld(t, j) {
 		return false
 	}
-	t.SetTimer(t.Now+pollMS, record.DutyUndo, record.TaskRef{Job: j.ID, Shard: timerStart})
+	t.SetTimer(t.Now+pollMS, record.TimerCompensation, record.TaskRef{Job: j.ID, Shard: timerStart})
 	return true
 }
 
@@ -227,7 +227,7 @@ func cancelingChildren(t *txn.Tx, id record.JobID) bool {
 	j := t.Job(id)
 	for i := 0; j != nil && j.Plan.Graph.Parental() && i < len(j.Steps); i++ {
 		if j.Plan.Steps[i].Step.Kind == dag.StepJobs && j.Steps[i].State.Ended() &&
-			t.Get(record.KeyTimer(t.Now+1, record.DutyMany, j.Ref(uint32(i)))) != nil {
+			t.Get(record.KeyTimer(t.Now+1, record.TimerChildJobs, j.Ref(uint32(i)))) != nil {
 			return true
 		}
 	}
@@ -357,5 +357,5 @@ func JobReopened(t *txn.Tx, j *job.Job) {
 	if state == 0 {
 		u.Requested, u.Reverted = false, false
 	}
-	t.SetUndoing(id, u)
+	t.SetCompensation(id, u)
 }

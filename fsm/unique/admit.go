@@ -71,7 +71,7 @@ type Superseder func(t *txn.Tx, old *job.Job, by record.JobID)
 // Admit applies the key's mode to a submission. If it returns true, the answer is final and no job
 // is created. It must be the last admission check, because it may cancel the key's holder.
 func Admit(t *txn.Tx, id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, supersede Superseder) (txn.Answer, bool) {
-	graph := t.M.GraphHash(c.Graph)
+	graph := t.Env.GraphHash(c.Graph)
 	g, err := t.Graph(graph, c.Graph)
 	record.Must(err) // it was decoded before
 	h, k := findKey(t, c.Namespace, g.Name, u)
@@ -176,7 +176,7 @@ const (
 // an unfinished job does not increase the number of jobs. It gets the headroom of a webhook message
 // (FromWebhook), which still limits the bytes that replaced jobs leave behind.
 func Origin(t *txn.Tx, c *fsmpb.SubmitJob, u *fsmpb.Unique, from txn.Origin) txn.Origin {
-	g, err := t.Graph(t.M.GraphHash(c.Graph), c.Graph)
+	g, err := t.Graph(t.Env.GraphHash(c.Graph), c.Graph)
 	record.Must(err) // it was decoded before
 	_, k := findKey(t, c.Namespace, g.Name, u)
 	switch {
@@ -200,7 +200,7 @@ func Origin(t *txn.Tx, c *fsmpb.SubmitJob, u *fsmpb.Unique, from txn.Origin) txn
 // sameSubmission reports whether a submission differs from a job only in its input and headers.
 // Headers are ignored because tracing gives every submission different ones.
 func sameSubmission(t *txn.Tx, j *job.Job, c *fsmpb.SubmitJob) bool {
-	if j.Graph != t.M.GraphHash(c.Graph) || j.RetainMS != c.RetainMs {
+	if j.Graph != t.Env.GraphHash(c.Graph) || j.RetainMS != c.RetainMs {
 		return false
 	}
 	return bytes.Equal(j.Raw, c.Options) ||

@@ -67,6 +67,6 @@ const periodExtensionMS = 1000
 // cancellation, the period would not have begun, and the next job would still wait.
 func extendPeriod(t *txn.Tx, h record.KeyHash, k *uniqueKey) {
 	k.until = t.Now + periodExtensionMS
-	t.SetTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
+	t.SetTimer(k.until, record.TimerUniqueKey, record.TaskRef{Job: record.JobID(h)})
 	setKey(t, h, k)
 }

@@ -36,7 +36,7 @@ func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
 		return txn.Reject(refusal.CodeConflict, "job %s has a unique key derived from its input, which cannot follow a large or encrypted input "+
 			"or change while the job waits for it: cancel the job and submit the new input", j.ID)
 	}
-	u.Key, u.ByValue = inputkey.OfBytes(input), inputkey.OfValue(input)
+	u.Key, u.ByValue = inputkey.InputKeyOfBytes(input), inputkey.InputKeyOfValue(input)
 	to, taken := findKey(t, j.Namespace, j.Plan.Graph.Name, u)
 	if taken != nil && to != from {
 		return txn.Reject(refusal.CodeExists,
@@ -55,7 +55,7 @@ func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
 	moved := *k
 	moved.Next, moved.queue = record.JobID{}, keyQueue{}
 	if moved.until != 0 {
-		t.SetTimer(moved.until, record.DutyUnique, record.TaskRef{Job: record.JobID(to)})
+		t.SetTimer(moved.until, record.TimerUniqueKey, record.TaskRef{Job: record.JobID(to)})
 	}
 	setKey(t, to, &moved)
 	release(t, from, k)
@@ -68,7 +68,7 @@ func derivedFrom(u *fsmpb.Unique, input job.Value) bool {
 	if input.Blob != nil {
 		return false
 	}
-	return u.Key == inputkey.OfBytes(input.Inline) || (u.ByValue != "" && u.ByValue == inputkey.OfValue(input.Inline))
+	return u.Key == inputkey.InputKeyOfBytes(input.Inline) || (u.ByValue != "" && u.ByValue == inputkey.InputKeyOfValue(input.Inline))
 }
 
 // RetryJob wraps the handler retry. If a job gets a new input and its unique key was derived from
@@ -88,8 +88,8 @@ func RetryJob(t *txn.Tx, c *fsmpb.RetryJob, retry func() txn.Answer) txn.Answer 
 		return retry()
 	}
 	u := proto.CloneOf(j.Opts.Unique)
-	u.Key = inputkey.OfBytes(c.Input)
-	u.ByValue = inputkey.OfValue(c.Input)
+	u.Key = inputkey.InputKeyOfBytes(c.Input)
+	u.ByValue = inputkey.InputKeyOfValue(c.Input)
 	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(u)
 	record.Must(err)
 	raw, options := j.Raw, j.Opts

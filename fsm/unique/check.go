@@ -19,9 +19,9 @@ func (c Checker) CheckJob(j *job.Job) (held bool) {
 	}
 	h := UniqueHash(j.Namespace, j.Plan.Graph.Name, u)
 	k := c.key(h)
-	place, queued := placeOf(c.M.Stored(), j)
+	place, queued := placeOf(c.Machine.Stored(), j)
 	switch {
-	case queued && (j.State.Ended() || (place != hasTurn && !bytes.Equal(c.M.Stored().Get(keyQueued(h, place)), j.ID[:]))):
+	case queued && (j.State.Ended() || (place != hasTurn && !bytes.Equal(c.Machine.Stored().Get(keyQueued(h, place)), j.ID[:]))):
 		c.Bad("job %s is %s, and does not have its place %d in the queue of the unique key %q", j.ID, j.State, place, u.Key)
 	case queued && place == hasTurn && !c.hasTurnTimer(j.ID):
 		c.Bad("job %s has got the unique key %q, and nothing will start it", j.ID, u.Key)
@@ -29,7 +29,7 @@ func (c Checker) CheckJob(j *job.Job) (held bool) {
 	if (queued && place != hasTurn) || (k.Holder != j.ID && queues(u) && k.covers(j)) {
 		return queued
 	}
-	if j.State.Ended() && !(k.Holder == j.ID && j.Active(c.M.Stored())) {
+	if j.State.Ended() && !(k.Holder == j.ID && j.Active(c.Machine.Stored())) {
 		return false
 	}
 	if c.Memory[txn.MemoryUnique] == nil {
@@ -41,9 +41,9 @@ func (c Checker) CheckJob(j *job.Job) (held bool) {
 }
 
 func (c Checker) hasTurnTimer(id record.JobID) (yes bool) {
-	c.M.Stored().Scan([]byte{record.TagTimer}, record.KeyTimer(c.M.StoredNowMS()+2, 0, record.TaskRef{}), func(k, _ []byte) bool {
+	c.Machine.Stored().Scan([]byte{record.TagTimer}, record.KeyTimer(c.Machine.StoredNowMS()+2, 0, record.TaskRef{}), func(k, _ []byte) bool {
 		_, kind, ref := record.ParseTimer(k)
-		yes = kind == record.DutyKeyTurn && ref.Job == id
+		yes = kind == record.TimerKeyTurn && ref.Job == id
 		return !yes
 	})
 	return yes
@@ -51,7 +51,7 @@ func (c Checker) hasTurnTimer(id record.JobID) (yes bool) {
 
 // checkQueue verifies the header of a key's queue, and that its jobs know their places.
 func (c Checker) checkQueue(h record.KeyHash, want keyQueue) {
-	disk, got := c.M.Stored(), keyQueue{last: want.last}
+	disk, got := c.Machine.Stored(), keyQueue{last: want.last}
 	disk.Scan(keyQueued(h, 0), keyQueued(h, want.last+1), func(k, id []byte) bool {
 		place := record.BigEndian.Uint64(k[len(k)-8:])
 		got.first, got.count = cmp.Or(got.first, place), got.count+1
@@ -67,7 +67,7 @@ func (c Checker) checkQueue(h record.KeyHash, want keyQueue) {
 
 // key reads the record of a key. It returns an empty record for a free key.
 func (c Checker) key(h record.KeyHash) *uniqueKey {
-	if b := c.M.Stored().Get(KeyUnique(h)); b != nil {
+	if b := c.Machine.Stored().Get(KeyUnique(h)); b != nil {
 		return DecodeUniqueKey(b)
 	}
 	return new(uniqueKey)
@@ -90,13 +90,13 @@ func (c Checker) Check() {
 		if (exclusive && len(jobs) > maxJobs) || (u.Mode == fsmpb.Unique_KEEP_LATEST && len(jobs) > 2) {
 			c.Bad("%d jobs live with the unique key %q (law 9)", len(jobs), u.Key)
 		}
-		if c.M.Stored().Get(KeyUnique(h)) == nil && (exclusive || u.Mode == fsmpb.Unique_KEEP_LATEST) {
+		if c.Machine.Stored().Get(KeyUnique(h)) == nil && (exclusive || u.Mode == fsmpb.Unique_KEEP_LATEST) {
 			c.Bad("job %s lives and its unique key %q is free (law 9)", jobs[0].ID, u.Key)
 		}
 	}
 	c.checkCompensations()
 	queued := uint64(0)
-	c.M.Stored().Scan([]byte{record.TagUnique}, []byte{record.TagUnique + 1}, func(key, b []byte) bool {
+	c.Machine.Stored().Scan([]byte{record.TagUnique}, []byte{record.TagUnique + 1}, func(key, b []byte) bool {
 		h, k := record.KeyHash(key[1:]), DecodeUniqueKey(b)
 		c.checkQueue(h, k.queue)
 		queued += k.queue.count
@@ -108,7 +108,7 @@ func (c Checker) Check() {
 			waits = waits || j.ID == k.Next
 		}
 		if k.until != 0 {
-			c.Timers[string(record.KeyTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)}))] = true
+			c.Timers[string(record.KeyTimer(k.until, record.TimerUniqueKey, record.TaskRef{Job: record.JobID(h)}))] = true
 			throttle = len(active[h]) == 0 || active[h][0].Opts.Unique.Mode == fsmpb.Unique_THROTTLE
 		}
 		if (!holds && !throttle && !k.draining) || !waits {
@@ -117,7 +117,7 @@ func (c Checker) Check() {
 		return true
 	})
 	prefix := append(record.NewKey(record.TagKeyQueue), 'q')
-	c.M.Stored().Scan(prefix, record.PrefixEnd(prefix), func(_, _ []byte) bool { queued--; return true })
+	c.Machine.Stored().Scan(prefix, record.PrefixEnd(prefix), func(_, _ []byte) bool { queued--; return true })
 	if queued != 0 {
 		c.Bad("jobs are queued for unique keys that do not list them")
 	}

@@ -81,7 +81,7 @@ func compensations(r reader, h record.KeyHash) uint64 {
 
 // checkCompensations compares the counts with the lists of the compensation jobs.
 func (c Checker) checkCompensations() {
-	disk, counts := c.M.Stored(), map[record.KeyHash]uint64{}
+	disk, counts := c.Machine.Stored(), map[record.KeyHash]uint64{}
 	lists, counters := keyCountedBy(record.JobID{})[:2], keyCompensations(record.KeyHash{})[:2]
 	disk.Scan(lists, record.PrefixEnd(lists), func(k, hashes []byte) bool {
 		if j := job.ReadJob(disk, record.JobID(k[2:])); j == nil || j.State.Ended() {

@@ -19,7 +19,7 @@ func debounce(
 	t *txn.Tx, id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h record.KeyHash, k *uniqueKey,
 	supersede Superseder,
 ) (txn.Answer, bool) {
-	graph := t.M.GraphHash(c.Graph)
+	graph := t.Env.GraphHash(c.Graph)
 	if slices.Contains(k.merged, id) { // a repeated submission must not restore an old input
 		return submit.AnswerExisting(t, k.Holder), true
 	}
@@ -39,11 +39,11 @@ func debounce(
 		manage.DropTaskInputs(t, j) // overridden task inputs would hide the new input
 	}
 	if due := debounceDue(t.Now, k.since, u); due > t.Now && j.NotBefore != due {
-		t.ClearTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: j.ID})
+		t.ClearTimer(j.NotBefore, record.TimerStartJob, record.TaskRef{Job: j.ID})
 		workflow.ClearJobTimeouts(t, j)
 		workflow.SetStartTime(t, j, due)
 		workflow.SetJobTimeouts(t, j)
-		t.SetTimer(due, record.DutyStart, record.TaskRef{Job: j.ID})
+		t.SetTimer(due, record.TimerStartJob, record.TaskRef{Job: j.ID})
 	}
 	if len(k.merged) == mergedMax {
 		k.merged = k.merged[1:]
@@ -86,7 +86,7 @@ func rememberMerged(t *txn.Tx, h record.KeyHash, k *uniqueKey, namespace string)
 		Holder: k.Holder, namespace: namespace, merged: merged[max(0, len(merged)-mergedMax):],
 		until: t.Now + submit.KeyTTLMS,
 	}
-	t.SetTimer(past.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
+	t.SetTimer(past.until, record.TimerUniqueKey, record.TaskRef{Job: record.JobID(h)})
 	setKey(t, h, past)
 }
 

@@ -27,7 +27,7 @@ func checkChild(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Ref
 	if !queues(u) {
 		return refusal.New(refusal.CodeInvalid, "the unique key of a child job needs the conflict policy wait")
 	}
-	g, err := t.Graph(t.M.GraphHash(c.Graph), c.Graph)
+	g, err := t.Graph(t.Env.GraphHash(c.Graph), c.Graph)
 	record.Must(err) // it was decoded before
 	h := UniqueHash(c.Namespace, g.Name, u)
 	for p := t.Lookup(o.Parent); p != nil; p = workflow.ParentOf(t, p) {
@@ -91,7 +91,7 @@ func locks(u *fsmpb.Unique, k *uniqueKey) bool {
 // still runs an attempt.
 func stoppingBelow(t *txn.Tx, j *job.Job) []record.JobID {
 	if g := j.Plan.Graph; !g.Parental() && !g.Compensable() && !j.Derived() {
-		if t.M.HasRevokedLease(j.ID) {
+		if t.Env.HasRevokedLease(j.ID) {
 			return []record.JobID{j.ID}
 		}
 		return nil
@@ -133,10 +133,10 @@ const maxTimersExamined = 1000
 func cancelingItems(t *txn.Tx, root record.JobID, from int64) bool {
 	var jobs []record.JobID
 	n := 0
-	low, high := record.KeyTimer(from, record.DutyMany, record.TaskRef{}), record.KeyTimer(t.Now+1, record.DutyMany+1, record.TaskRef{})
+	low, high := record.KeyTimer(from, record.TimerChildJobs, record.TaskRef{}), record.KeyTimer(t.Now+1, record.TimerChildJobs+1, record.TaskRef{})
 	t.Ascend(low, high, maxTimersExamined, func(k, _ []byte) {
 		n++
-		if _, kind, ref := record.ParseTimer(k); kind == record.DutyMany {
+		if _, kind, ref := record.ParseTimer(k); kind == record.TimerChildJobs {
 			jobs = append(jobs, ref.Job)
 		}
 	})

@@ -49,7 +49,7 @@ func JobCreated(t *txn.Tx, j *job.Job) {
 func startPeriod(t *txn.Tx, h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
 	if u.PeriodMs > 0 {
 		k.until = t.Now + u.PeriodMs
-		t.SetTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
+		t.SetTimer(k.until, record.TimerUniqueKey, record.TaskRef{Job: record.JobID(h)})
 	}
 }
 
@@ -311,7 +311,7 @@ func stillDraining(t *txn.Tx, k *uniqueKey) bool {
 
 func recheckDraining(t *txn.Tx, h record.KeyHash, k *uniqueKey) {
 	k.until = t.Now + min(max((t.Now-k.since)/4, drainPollMinMS), drainPollMaxMS)
-	t.SetTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
+	t.SetTimer(k.until, record.TimerUniqueKey, record.TaskRef{Job: record.JobID(h)})
 	setKey(t, h, k)
 }
 

@@ -116,7 +116,7 @@ func passToQueue(t *txn.Tx, h record.KeyHash, old *uniqueKey) {
 	startPeriod(t, h, k, next.Opts.Unique)
 	setKey(t, h, k)
 	t.Set(keyPlace(next.ID), record.EncodeCount(hasTurn))
-	t.SetPromptTimer(record.DutyKeyTurn, record.TaskRef{Job: next.ID})
+	t.SetPromptTimer(record.TimerKeyTurn, record.TaskRef{Job: next.ID})
 }
 
 // FireTurn starts a job that has got its key, unless it has ended since.
@@ -131,14 +131,14 @@ func FireTurn(t *txn.Tx, id record.JobID) {
 	t.Del(keyPlace(id))
 	t.MarkChanged(j)
 	workflow.SetRunTimeout(t, j) // the wait for the key does not count toward the job's timeout
-	if !j.ByWall && (j.NotBefore == 0 || t.Get(record.KeyTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: id})) == nil) {
+	if !j.ByWall && (j.NotBefore == 0 || t.Get(record.KeyTimer(j.NotBefore, record.TimerStartJob, record.TaskRef{Job: id})) == nil) {
 		workflow.Start(t, j) // otherwise its start timer does that
 	}
 }
 
-// Line describes the jobs that wait for the same unique key as a given job. (The statistics of a
+// KeyQueue describes the jobs that wait for the same unique key as a given job. (The statistics of a
 // task queue are a kernel.Line.)
-type Line struct {
+type KeyQueue struct {
 	Holder  record.JobID // zero if the key is free
 	Waiting uint64       // jobs in the queue
 	Ahead   uint64       // if the job is one of them: at most this many come before it
@@ -148,12 +148,12 @@ type Line struct {
 
 // LineOf returns the queue of the key of a job, and reports whether the job waits for the key.
 // Precondition: the job has a unique key.
-func LineOf(r job.Reader, j *job.Job, workflow string) (l Line, waits bool) {
+func LineOf(r job.Reader, j *job.Job, workflow string) (l KeyQueue, waits bool) {
 	k := readKey(r, UniqueHash(j.Namespace, workflow, j.Opts.Unique))
 	if k == nil {
 		return l, false
 	}
-	l = Line{Holder: k.Holder, Waiting: k.queue.count}
+	l = KeyQueue{Holder: k.Holder, Waiting: k.queue.count}
 	if k.draining {
 		l.Cancellation = k.cancellation
 	}

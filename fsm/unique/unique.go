@@ -101,13 +101,13 @@ func DecodeUniqueKey(b []byte) *uniqueKey {
 		copy(id[:], d.Raw(16))
 		k.merged = append(k.merged, id)
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		k.namespace, k.draining = d.Str(), d.Bool()
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		k.queue = keyQueue{first: d.Uint(), last: d.Uint(), count: d.Uint()}
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		copy(k.cancellation[:], d.Raw(16))
 	}
 	d.End()
@@ -171,7 +171,7 @@ func setKey(t *txn.Tx, h record.KeyHash, k *uniqueKey) { t.Set(KeyUnique(h), k.e
 // dropKey deletes the record of a key and its timer.
 func dropKey(t *txn.Tx, h record.KeyHash, k *uniqueKey) {
 	if k.until != 0 {
-		t.ClearTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
+		t.ClearTimer(k.until, record.TimerUniqueKey, record.TaskRef{Job: record.JobID(h)})
 	}
 	t.Del(KeyUnique(h))
 }

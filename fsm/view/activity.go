@@ -43,8 +43,8 @@ func (v View) Activity(id record.JobID, queue, task string) (a ActivityView, err
 	}
 	s := v.Summarizer().summarize(j)
 	throttles := map[uint32]dispatch.Throttle{}
-	held := func(d *Doing) bool {
-		throttles[d.Step] = v.M.ThrottleOf(d.Route, d.Partition)
+	held := func(d *StepActivity) bool {
+		throttles[d.Step] = v.Machine.ThrottleOf(d.Route, d.Partition)
 		return throttles[d.Step].Held
 	}
 	var at int
@@ -59,7 +59,7 @@ func (v View) Activity(id record.JobID, queue, task string) (a ActivityView, err
 	}
 	switch {
 	case at >= 0:
-		d := &s.Doing[at]
+		d := &s.Steps[at]
 		a.Step, a.Partition = g.Steps[d.Step].Name, d.Partition
 		a.Route = cmp.Or(d.Route, meter.Route{Namespace: j.Namespace, Queue: a.Queue})
 		v.describe(&a, j, g, d.Step, throttles[d.Step])

@@ -64,13 +64,13 @@ func (c Candidate) Workflow() string { return c.z.shape(c.j).graph.Name }
 
 // Waiting returns a step for which matches is true and that has a task waiting to start, or nil.
 // Unlike a summary, it also looks into a paused job.
-func (c Candidate) Waiting(matches func(*Doing) bool) *Doing {
+func (c Candidate) Waiting(matches func(*StepActivity) bool) *StepActivity {
 	sh := c.z.shape(c.j)
 	for i := range uint32(len(c.j.Steps)) {
 		if c.j.State.Ended() || !c.waitsToStart(&sh.graph.Steps[i], i) {
 			continue
 		}
-		if d := (&Doing{Route: sh.steps[i], Partition: c.z.v.partitionOf(c.j, sh.graph, i), Step: i}); matches(d) {
+		if d := (&StepActivity{Route: sh.steps[i], Partition: c.z.v.partitionOf(c.j, sh.graph, i), Step: i}); matches(d) {
 			return d
 		}
 	}
@@ -229,7 +229,7 @@ func (c Candidate) RetryWarning(cut *fsmpb.JournalCut) string {
 
 // Selected describes the job for an AdvanceBulk command. If doing is not nil, the command will skip
 // the job should that step have changed its state.
-func (c Candidate) Selected(doing *Doing) *fsmpb.BulkJob {
+func (c Candidate) Selected(doing *StepActivity) *fsmpb.BulkJob {
 	selected := &fsmpb.BulkJob{Job: c.ID[:], State: uint32(c.j.State)}
 	if doing != nil {
 		selected.Step = doing.Step

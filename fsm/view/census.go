@@ -32,8 +32,8 @@ type RouteCensus struct {
 	// MostFailed is the task with the most failed attempts, and MostRestarted the running task that
 	// workers have released most often since it last saved progress.
 	MostFailed, MostRestarted repeatedTask
-	// Lines are the keys whose first due job would start with this route.
-	Lines []KeyLine
+	// ContendedKeys are the keys whose first due job would start with this route.
+	ContendedKeys []ContendedKey
 	// Failing has up to maxErrorsRead of the tasks that have failed, and back off or run again.
 	Failing []failingTask
 
@@ -76,11 +76,11 @@ func (v View) Census(wallMS int64) (all []*RouteCensus, err error) {
 	delayed := 0
 	for _, tag := range []byte{record.TagTimer, record.TagWall} {
 		timers := store.Selection{Low: []byte{tag}, High: []byte{tag + 1}, Classes: sparse.TaskTimers}
-		v.Disk.R.Select(timers, func(k, _ []byte) bool {
+		v.Disk.Store.Select(timers, func(k, _ []byte) bool {
 			switch _, kind, ref := record.ParseTimer(k); {
-			case kind == record.DutyTask:
+			case kind == record.TimerBackoff:
 				c.add(censusTask{ref: ref})
-			case kind == record.DutyStart && delayed < maxDelayedRead:
+			case kind == record.TimerStartJob && delayed < maxDelayedRead:
 				delayed++
 				c.add(censusTask{ref: ref, delayed: true})
 			}

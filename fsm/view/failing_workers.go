@@ -38,7 +38,7 @@ func (v View) FailingWorkers(namespace string, times uint64) (all []FailingWorke
 				all = append(all, FailingWorker{
 					Session: s.ID, Worker: s.Worker, Task: task, Failures: f.Count,
 					FirstMS: v.State.Shown(f.FirstMS), LastMS: v.State.Shown(f.LastMS),
-					Alternations: v.M.Alternations(s.ID, f),
+					Alternations: v.Machine.Alternations(s.ID, f),
 				})
 			}
 		}

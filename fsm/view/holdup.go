@@ -80,8 +80,8 @@ func (v View) failuresOf(e Explanation, r Reason) uint32 {
 	return tk.Attempts
 }
 
-// KeyLine is a unique key for which due jobs wait.
-type KeyLine struct {
+// ContendedKey is a unique key for which due jobs wait.
+type ContendedKey struct {
 	Holder  record.JobID
 	Holdup  Holdup // of the holder
 	Waiting uint64
@@ -108,11 +108,11 @@ const (
 )
 
 func (c *census) addLines() {
-	var lines []KeyLine
+	var lines []ContendedKey
 	read := 0
 	unique.EachLine(c.v.Disk, maxWaitersRead, func(holder record.JobID, waiting uint64, first []record.JobID) bool {
 		if j, dueMS := c.firstDue(first); j != nil {
-			lines = append(lines, KeyLine{
+			lines = append(lines, ContendedKey{
 				Holder: holder, Waiting: waiting, SinceMS: c.v.State.Shown(dueMS),
 				first: j.ID, Lane: TaskLane{Route: c.firstRoute(j)}, urgency: c.urgency(holder),
 			})
@@ -120,7 +120,7 @@ func (c *census) addLines() {
 		read++
 		return read < maxLinesRead
 	})
-	slices.SortStableFunc(lines, func(a, b KeyLine) int {
+	slices.SortStableFunc(lines, func(a, b ContendedKey) int {
 		return cmp.Or(cmp.Compare(b.urgency, a.urgency), cmp.Compare(a.SinceMS, b.SinceMS))
 	})
 	explained := map[string]int{}
@@ -134,7 +134,7 @@ func (c *census) addLines() {
 		record.Must(err)
 		c.describeWaiters(&line)
 		r := c.of(line.Lane.Route)
-		r.Lines = append(r.Lines, line)
+		r.ContendedKeys = append(r.ContendedKeys, line)
 	}
 }
 
@@ -160,14 +160,14 @@ func (c *census) firstRoute(j *job.Job) meter.Route {
 	return meter.Route{Namespace: j.Namespace}
 }
 
-func (c *census) describeWaiters(line *KeyLine) {
+func (c *census) describeWaiters(line *ContendedKey) {
 	if line.Lane.Task == "" {
 		return
 	}
 	j := job.ReadJob(c.v.Disk, line.first)
 	g := c.jobs.shape(j).graph
 	line.Lane.Partition = c.v.partitionOf(j, g, 0)
-	line.Limited = c.v.M.ThrottleOf(line.Lane.Route, line.Lane.Partition).Held
+	line.Limited = c.v.Machine.ThrottleOf(line.Lane.Route, line.Lane.Partition).Held
 	waitedMS := c.nowMS - c.v.State.Elapsed(line.SinceMS)
 	recentMS := c.nowMS - min(waitedMS/2, maxRecentMS)
 	line.RecentMS = c.v.State.Shown(recentMS)

@@ -44,7 +44,7 @@ const maxInputSteps = 8
 // find returns the value of a key, or nil.
 func (r *inputReader) find(disk job.Committed, key []byte) []byte {
 	if r.iterator == nil {
-		r.iterator = disk.R.Iter([]byte{record.TagData}, []byte{record.TagData + 1})
+		r.iterator = disk.Store.Iter([]byte{record.TagData}, []byte{record.TagData + 1})
 	}
 	it := r.iterator
 	step, before := it.Prev, 1

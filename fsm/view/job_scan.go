@@ -47,7 +47,7 @@ func (s *JobScan) selection() store.Selection {
 // call. It returns the last job that it has read if it stops early, and otherwise zero.
 func (v View) eachJob(s JobScan, f func(*job.Job) bool) (last record.JobID) {
 	mayMatch := v.prefilter(&s)
-	v.Disk.R.Select(s.selection(), func(k, b []byte) bool {
+	v.Disk.Store.Select(s.selection(), func(k, b []byte) bool {
 		more := true
 		if mayMatch(b) {
 			j := job.DecodeJob(record.ParseJobKey(k), b)

@@ -137,8 +137,8 @@ func (v View) Backlog() (routes map[meter.Route]int64, err error) {
 	return routes, nil
 }
 
-// Tally counts jobs and the bytes of their inputs and results.
-type Tally struct{ Jobs, Bytes uint64 }
+// JobUsage counts jobs and the bytes of their inputs and results.
+type JobUsage struct{ Jobs, Bytes uint64 }
 
 // Retention limits the ended jobs of one state. A zero field means the default age, or no limit.
 type Retention struct {
@@ -151,8 +151,8 @@ type Budget struct{ Jobs, Bytes uint64 }
 
 // QueueJobs counts the jobs whose first step is in a queue, and gives their quota and retention.
 type QueueJobs struct {
-	Unfinished                 Tally
-	Success, Failure, Canceled Tally
+	Unfinished                 JobUsage
+	Success, Failure, Canceled JobUsage
 	Draining, Purging          bool
 	Purged                     uint64 // jobs that the current or latest purge has canceled
 	Budget                     Budget
@@ -167,8 +167,8 @@ type QueueJobs struct {
 func (v View) queueJobs(q *dispatch.Queue) QueueJobs {
 	out := QueueJobs{
 		StartedFirst: q.StartedFirst,
-		Unfinished:   Tally{q.Live.Jobs, q.Live.Bytes}, Success: Tally{q.Ended[0].Jobs, q.Ended[0].Bytes},
-		Failure: Tally{q.Ended[1].Jobs, q.Ended[1].Bytes}, Canceled: Tally{q.Ended[2].Jobs, q.Ended[2].Bytes},
+		Unfinished:   JobUsage{q.Live.Jobs, q.Live.Bytes}, Success: JobUsage{q.Ended[0].Jobs, q.Ended[0].Bytes},
+		Failure: JobUsage{q.Ended[1].Jobs, q.Ended[1].Bytes}, Canceled: JobUsage{q.Ended[2].Jobs, q.Ended[2].Bytes},
 	}
 	b := v.Disk.Get(record.KeyControl(q.ID))
 	if b == nil {
@@ -188,7 +188,7 @@ func (v View) queueJobs(q *dispatch.Queue) QueueJobs {
 }
 
 // Budget returns the cluster's quota and its usage: the unfinished jobs, and the bytes of all jobs.
-func (v View) Budget() (b Budget, used Tally, err error) {
+func (v View) Budget() (b Budget, used JobUsage, err error) {
 	defer record.Catch(&err)
 	if raw := v.Disk.Get(record.KeyControl(0)); raw != nil {
 		c := dispatch.DecodeQueueSettings(bytes.Clone(raw))

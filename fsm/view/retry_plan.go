@@ -40,7 +40,7 @@ func (v View) RetryPlan(id record.JobID) (plan []RerunStep, partial bool, err er
 	if r := v.MayRetry(id); r != nil {
 		return nil, false, r
 	}
-	if v.M.Version() < meta.VersionRerun {
+	if v.Machine.Version() < meta.VersionRerun {
 		return nil, false, refusal.New(refusal.CodeConflict,
 			"a retry can be previewed from cluster version %d: run `fanfold cluster upgrade finish` when all nodes are upgraded",
 			meta.VersionRerun)

@@ -172,21 +172,21 @@ func (v View) SlotHolders(id record.JobID, step string) (sessions []uint64, fenc
 	return sessions, fences, err
 }
 
-// Pulse is a running attempt that must send a heartbeat at least every LimitMS.
-type Pulse struct {
+// Heartbeat is a running attempt that must send a heartbeat at least every LimitMS.
+type Heartbeat struct {
 	Session uint64
 	Fence   record.Fence
 	Task    record.TaskRef
 	LimitMS int64
 }
 
-// Pulses lists the running attempts that have a heartbeat timeout.
-func (v View) Pulses() (all []Pulse, err error) {
+// Heartbeats lists the running attempts that have a heartbeat timeout.
+func (v View) Heartbeats() (all []Heartbeat, err error) {
 	defer record.Catch(&err)
 	v.Disk.Scan([]byte{record.TagLease}, []byte{record.TagLease + 1}, func(k, b []byte) bool {
 		session, f := record.ParseLease(k)
-		if l := dispatch.DecodeLease(b); l.PulseMS > 0 && !l.Revoked {
-			all = append(all, Pulse{session, f, l.Ref, l.PulseMS})
+		if l := dispatch.DecodeLease(b); l.HeartbeatMS > 0 && !l.Revoked {
+			all = append(all, Heartbeat{session, f, l.Ref, l.HeartbeatMS})
 		}
 		return true
 	})

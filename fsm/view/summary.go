@@ -38,9 +38,9 @@ func ParseActivity(name string) (Activity, bool) {
 	return Activity(max(i, 0)), i > 0
 }
 
-// Doing is one activity of a step. A map can have several at once. The activity is never THROTTLED,
+// StepActivity is one activity of a step. A map can have several at once. The activity is never THROTTLED,
 // because throttling changes independently of the job; Summary.Current derives it.
-type Doing struct {
+type StepActivity struct {
 	meter.Route // has no queue or task if the step needs no worker
 	Activity    Activity
 	Partition   string
@@ -57,19 +57,19 @@ type Summary struct {
 	CreatedMS, FinishedMS int64
 	Partition             string        // the job's, or that of its first step with PartitionBy
 	Routes                []meter.Route // the distinct routes of all steps; shared and read-only
-	Doing                 []Doing
+	Steps                 []StepActivity
 }
 
 // Current returns the job's activity among the steps with the given queue and task ("" for any),
-// and its index in Doing, or -1. The callback held reports whether a limit holds back a pending
+// and its index in Steps, or -1. The callback held reports whether a limit holds back a pending
 // task.
-func (s *Summary) Current(queue, task string, held func(*Doing) bool) (best Activity, at int) {
+func (s *Summary) Current(queue, task string, held func(*StepActivity) bool) (best Activity, at int) {
 	if s.Whole != 0 {
 		return s.Whole, -1
 	}
 	at = -1
-	for i := range s.Doing {
-		d := &s.Doing[i]
+	for i := range s.Steps {
+		d := &s.Steps[i]
 		if (queue != "" && d.Queue != queue) || (task != "" && d.Task != task) {
 			continue
 		}
@@ -200,7 +200,7 @@ func (z *Summarizer) summarize(j *job.Job) *Summary {
 	*s = Summary{
 		ID: j.ID, Namespace: j.Namespace, Workflow: sh.graph.Name, State: j.State, Errors: j.State == record.JobFailure,
 		CreatedMS: v.State.Shown(j.CreatedMS), FinishedMS: v.State.Shown(j.FinishedMS),
-		Partition: j.Opts.GetPartition(), Routes: sh.routes, Doing: s.Doing[:0],
+		Partition: j.Opts.GetPartition(), Routes: sh.routes, Steps: s.Steps[:0],
 	}
 	if sh.keyed >= 0 {
 		s.Partition = v.partitionOf(j, sh.graph, uint32(sh.keyed))
@@ -215,17 +215,17 @@ func (z *Summarizer) summarize(j *job.Job) *Summary {
 	for i := range j.Steps {
 		s.Errors = s.Errors || v.hasFailed(j, &sh.graph.Steps[i], uint32(i))
 		if j.State == record.JobRunning {
-			z.addDoing(j, sh, uint32(i))
+			z.addActivity(j, sh, uint32(i))
 		}
 	}
 	// held back by its start time or its unique key
-	if j.State == record.JobRunning && len(s.Doing) == 0 && len(j.Steps) > 0 {
-		d := Doing{Activity: ActivityWaiting, Partition: s.Partition}
+	if j.State == record.JobRunning && len(s.Steps) == 0 && len(j.Steps) > 0 {
+		d := StepActivity{Activity: ActivityWaiting, Partition: s.Partition}
 		if j.Waits(&v.State) {
 			d.Activity = ActivityScheduled
 		}
 		d.Route = sh.steps[0]
-		s.Doing = append(s.Doing, d)
+		s.Steps = append(s.Steps, d)
 	}
 	return s
 }
@@ -235,9 +235,9 @@ var stepActivities = [record.TaskUndone + 1]Activity{
 	record.TaskRetry: ActivityRetry, record.TaskWaiting: ActivityWaiting,
 }
 
-func (z *Summarizer) addDoing(j *job.Job, sh *shape, i uint32) {
+func (z *Summarizer) addActivity(j *job.Job, sh *shape, i uint32) {
 	s := &z.summary
-	d := Doing{Route: sh.steps[i], Activity: stepActivities[j.Steps[i].State], Partition: s.Partition, Step: i}
+	d := StepActivity{Route: sh.steps[i], Activity: stepActivities[j.Steps[i].State], Partition: s.Partition, Step: i}
 	if d.Activity == 0 {
 		return
 	}
@@ -246,13 +246,13 @@ func (z *Summarizer) addDoing(j *job.Job, sh *shape, i uint32) {
 	}
 	g := z.v.group(j, &sh.graph.Steps[i], i)
 	if g == nil {
-		s.Doing = append(s.Doing, d)
+		s.Steps = append(s.Steps, d)
 		return
 	}
 	for a, n := range [...]uint64{ActivityStarted: uint64(g.Held), ActivityRetry: uint64(g.Retry), ActivityPending: runnable(g)} {
 		d.Activity = Activity(a)
 		if n > 0 && (d.Activity != ActivityPending || g.Queued || g.Live > g.Held+g.Retry) {
-			s.Doing = append(s.Doing, d)
+			s.Steps = append(s.Steps, d)
 		}
 	}
 }

@@ -26,7 +26,7 @@ func Of(v *kernel.View) View { return View{v} }
 
 // JobInput streams a job's input.
 func (v View) JobInput(w io.Writer, id record.JobID) error {
-	return v.M.Render(w, v.Disk, id, func(*dag.Graph) (*dag.Expr, error) { e := dag.Input(); return &e, nil })
+	return v.Machine.Render(w, v.Disk, id, func(*dag.Graph) (*dag.Expr, error) { e := dag.Input(); return &e, nil })
 }
 
 // JobGraph writes a job's graph in the encoding of a submission.
@@ -42,13 +42,13 @@ func (v View) JobGraph(w io.Writer, id record.JobID) (err error) {
 
 // JobResult streams the result of a job in SUCCESS.
 func (v View) JobResult(w io.Writer, id record.JobID) error {
-	return v.M.Render(w, v.Disk, id, func(g *dag.Graph) (*dag.Expr, error) { return &g.Output, nil })
+	return v.Machine.Render(w, v.Disk, id, func(g *dag.Graph) (*dag.Expr, error) { return &g.Output, nil })
 }
 
 // StepResult streams the result of a step that has succeeded. For a map, that is the list of its
 // items' results.
 func (v View) StepResult(w io.Writer, id record.JobID, step string) error {
-	return v.M.Render(w, v.Disk, id, func(g *dag.Graph) (*dag.Expr, error) {
+	return v.Machine.Render(w, v.Disk, id, func(g *dag.Graph) (*dag.Expr, error) {
 		i, ok := g.Lookup(step)
 		if !ok {
 			return nil, job.ErrNotFound
@@ -60,7 +60,7 @@ func (v View) StepResult(w io.Writer, id record.JobID, step string) error {
 // TaskInput streams the input of a task that has a record.
 func (v View) TaskInput(w io.Writer, ref record.TaskRef) (err error) {
 	defer record.Catch(&err)
-	return v.M.TaskInput(w, v.Disk, ref)
+	return v.Machine.TaskInput(w, v.Disk, ref)
 }
 
 // plan builds a private plan of a job's graph for readers. It has the steps and their options, but

@@ -263,7 +263,7 @@ func (v View) waitingRoute(
 func (v View) addLane(r *WaitingRoute, q *dispatch.Queue, t WaitingTask) {
 	oldest := &r.Free
 	t.Lane = TaskLane{Route: meter.Route{Namespace: q.Namespace, Queue: q.Name, Task: r.Task}, Partition: t.Partition}
-	if held := v.M.ThrottleOf(t.Lane.Route, t.Partition); held.Held {
+	if held := v.Machine.ThrottleOf(t.Lane.Route, t.Partition); held.Held {
 		r.throttled = append(r.throttled, t.Lane.under(held))
 		oldest, t.Limit = &r.Throttled, throttleText(held, r.Task, t.Partition)
 		t.Throttle = held

@@ -25,7 +25,7 @@ func ChangeWebhook(t *txn.Tx, c *fsmpb.ChangeWebhook) txn.Answer {
 		}
 		return changeSource(t, s, c.Change)
 	case *fsmpb.WebhookName_Endpoint:
-		p := memoryOf(t.M).byName[ns][k.Endpoint]
+		p := memoryOf(t.Env).byName[ns][k.Endpoint]
 		if p == nil {
 			return txn.Answer{Refusal: noEndpoint(ns, k.Endpoint)}
 		}
@@ -41,7 +41,7 @@ func changeSource(t *txn.Tx, s *hookSource, change fsmpb.WebhookChange) txn.Answ
 		if s.makesJobs() {
 			t.Unrefer(s.graph)
 		}
-		memoryOf(t.M).sources--
+		memoryOf(t.Env).sources--
 		return txn.Answer{}
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_PAUSE:
 		s.paused = true
@@ -57,7 +57,7 @@ func changeSource(t *txn.Tx, s *hookSource, change fsmpb.WebhookChange) txn.Answ
 func changeEndpoint(t *txn.Tx, p *hookEndpoint, change fsmpb.WebhookChange) txn.Answer {
 	switch change {
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_DELETE:
-		memoryOf(t.M).remove(p)
+		memoryOf(t.Env).remove(p)
 		t.Del(keyEndpoint(p.namespace, p.name))
 		t.DropPrefix(keyDeliveries(p.id))
 		t.Result.Webhooks = true
@@ -81,7 +81,7 @@ func changeEndpoint(t *txn.Tx, p *hookEndpoint, change fsmpb.WebhookChange) txn.
 	default:
 		return txn.Reject(refusal.CodeInvalid, "a webhook endpoint can be paused, resumed, tested and deleted")
 	}
-	memoryOf(t.M).touch(p)
+	memoryOf(t.Env).touch(p)
 	return txn.Answer{}
 }
 
@@ -93,7 +93,7 @@ func RemoveSome(t *txn.Tx, namespace string, limit int) (removed int) {
 	t.Ascend(low, record.PrefixEnd(low), limit, func(k, _ []byte) {
 		names = append(names, &fsmpb.WebhookName{Namespace: namespace, Kind: &fsmpb.WebhookName_Source{Source: string(k[len(low):])}})
 	})
-	for _, p := range slices.Clone(memoryOf(t.M).ordered[namespace]) {
+	for _, p := range slices.Clone(memoryOf(t.Env).ordered[namespace]) {
 		names = append(names, &fsmpb.WebhookName{Namespace: namespace, Kind: &fsmpb.WebhookName_Endpoint{Endpoint: p.name}})
 	}
 	names = names[:min(len(names), limit)]

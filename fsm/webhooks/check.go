@@ -12,13 +12,13 @@ import (
 // Check verifies the redundant state of webhooks: the graph references and receipt counts of
 // sources, and the counters and indexes of endpoints.
 func (c Checker) Check() {
-	m := c.M
+	m := c.Machine
 	hooks := m.FeatureMemory(txn.MemoryWebhooks).(*hooks)
 	sources, receipts := 0, map[uint64]uint64{}
 	m.Stored().Scan([]byte{record.TagReceipt}, []byte{record.TagReceipt + 1}, func(k, b []byte) bool {
 		r := decodeReceipt(b)
 		receipts[r.source]++
-		c.Timers[string(record.KeyTimer(r.expires, record.DutyReceipt, record.TaskRef{Job: record.JobID(k[1:])}))] = true
+		c.Timers[string(record.KeyTimer(r.expires, record.TimerReceipt, record.TaskRef{Job: record.JobID(k[1:])}))] = true
 		return true
 	})
 	m.Stored().Scan([]byte{record.TagSource}, []byte{record.TagSource + 1}, func(k, b []byte) bool {
@@ -60,7 +60,7 @@ func (c Checker) Check() {
 func (c Checker) checkDeliveries(p *hookEndpoint, keys map[string]bool) {
 	var pending, ended uint64
 	low := append(keyDeliveries(p.id), partDelivery)
-	c.M.Stored().Scan(low, record.PrefixEnd(low), func(k, b []byte) bool {
+	c.Machine.Stored().Scan(low, record.PrefixEnd(low), func(k, b []byte) bool {
 		d := decodeDelivery(parseDelivery(k), b)
 		keys[string(k)] = true
 		if d.state == DeliveryPending {
@@ -69,7 +69,7 @@ func (c Checker) checkDeliveries(p *hookEndpoint, keys map[string]bool) {
 			return true
 		}
 		ended++
-		at := c.M.Stored().Get(keyEnded(p.id, d.position))
+		at := c.Machine.Stored().Get(keyEnded(p.id, d.position))
 		if !bytes.Equal(at, record.BigEndian.AppendUint64(nil, d.ref.Seq)) || d.position < p.head || d.position >= p.tail {
 			c.Bad("delivery %d of endpoint %s ended at place %d, where another is", d.ref.Seq, p.name, d.position)
 		}

@@ -135,7 +135,7 @@ func loadDelivery(t *txn.Tx, ref record.DeliveryRef) *delivery {
 // deliver creates a pending delivery of an event. It returns the zero reference if the endpoint has
 // too many.
 func deliver(t *txn.Tx, p *hookEndpoint, event string, job record.JobID, body []byte) record.DeliveryRef {
-	memoryOf(t.M).touch(p)
+	memoryOf(t.Env).touch(p)
 	if p.pending >= PendingMax {
 		p.dropped++
 		return record.DeliveryRef{}
@@ -158,7 +158,7 @@ func addPending(t *txn.Tx, p *hookEndpoint, d *delivery, due int64) {
 	t.Set(keyDelivery(d.ref), d.encode())
 	t.Set(keyDue(d.ref, due), nil)
 	p.pending++
-	memoryOf(t.M).touch(p)
+	memoryOf(t.Env).touch(p)
 	t.Result.Webhooks = true
 }
 
@@ -167,7 +167,7 @@ func removePending(t *txn.Tx, p *hookEndpoint, d *delivery) {
 	t.Del(keyDue(d.ref, d.dueMS))
 	p.pending--
 	d.dueMS = 0
-	memoryOf(t.M).touch(p)
+	memoryOf(t.Env).touch(p)
 }
 
 // addEnded ends a delivery in state s, and deletes the oldest ended ones beyond EndedMax.
@@ -187,7 +187,7 @@ func addEnded(t *txn.Tx, p *hookEndpoint, d *delivery, s DeliveryState) {
 		p.head++
 		p.ended--
 	}
-	memoryOf(t.M).touch(p)
+	memoryOf(t.Env).touch(p)
 }
 
 // oldestEnded advances p.head to the oldest ended delivery and returns its sequence number.
@@ -207,7 +207,7 @@ func oldestEnded(t *txn.Tx, p *hookEndpoint) (seq uint64) {
 func removeEnded(t *txn.Tx, p *hookEndpoint, d *delivery) {
 	t.Del(keyEnded(p.id, d.position))
 	p.ended--
-	memoryOf(t.M).touch(p)
+	memoryOf(t.Env).touch(p)
 }
 
 // retryMS returns the time of the next attempt after one that failed at time now, or 0 to give up.
@@ -246,7 +246,7 @@ const statusGone = 410
 //
 // Refusals: STALE (the attempt was already reported, or the delivery has ended or was deleted).
 func ReportDelivery(t *txn.Tx, c *fsmpb.ReportDelivery) txn.Answer {
-	p := memoryOf(t.M).byID[c.GetDelivery().GetEndpoint()]
+	p := memoryOf(t.Env).byID[c.GetDelivery().GetEndpoint()]
 	d := loadDelivery(t, deliveryRefOf(c.Delivery))
 	isPending := p != nil && d != nil && d.state == DeliveryPending
 	if !isPending || c.Attempt != d.attempts+1 {
@@ -291,9 +291,9 @@ func ReportDelivery(t *txn.Tx, c *fsmpb.ReportDelivery) txn.Answer {
 //
 // Refusals: NOT_FOUND, CONFLICT (the endpoint is disabled).
 func ReplayDelivery(t *txn.Tx, c *fsmpb.ReplayDelivery) txn.Answer {
-	p := memoryOf(t.M).byName[c.Namespace][c.Endpoint]
+	p := memoryOf(t.Env).byName[c.Namespace][c.Endpoint]
 	if c.Delivery != nil {
-		p = memoryOf(t.M).byID[c.Delivery.Endpoint]
+		p = memoryOf(t.Env).byID[c.Delivery.Endpoint]
 	}
 	switch {
 	case p == nil || p.namespace != c.Namespace:
@@ -349,7 +349,7 @@ func replayInBackoff(t *txn.Tx, p *hookEndpoint, after uint64) (a txn.Answer) {
 		return a
 	}
 	p.notBefore = 0 // a Retry-After header would still hold them all back
-	memoryOf(t.M).touch(p)
+	memoryOf(t.Env).touch(p)
 	t.Result.Webhooks = true
 	return a
 }

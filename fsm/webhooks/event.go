@@ -13,7 +13,7 @@ import (
 
 // JobEnded creates a delivery for each endpoint that subscribes to the end of a job.
 func JobEnded(t *txn.Tx, j *job.Job) {
-	all := memoryOf(t.M).ordered[j.Namespace]
+	all := memoryOf(t.Env).ordered[j.Namespace]
 	if len(all) == 0 {
 		return
 	}
@@ -56,7 +56,7 @@ func failure(t *txn.Tx, at record.TaskRef) *fsmpb.Error {
 // itself may continue.
 func TaskDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
 	var body []byte
-	for _, p := range memoryOf(t.M).ordered[j.Namespace] {
+	for _, p := range memoryOf(t.Env).ordered[j.Namespace] {
 		if !p.wants(EventTaskDead, j.Plan.Graph.Name) {
 			continue
 		}

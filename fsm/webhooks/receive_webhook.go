@@ -70,7 +70,7 @@ func ReceiveWebhook(t *txn.Tx, c *fsmpb.ReceiveWebhook) txn.Answer {
 	}
 	r := receipt{job: a.Job, expires: t.Now + ReceiptKeepMS, source: s.id, namespace: s.namespace, name: s.name}
 	t.Set(keyReceipt(hash), r.encode())
-	t.SetTimer(r.expires, record.DutyReceipt, record.TaskRef{Job: hash})
+	t.SetTimer(r.expires, record.TimerReceipt, record.TaskRef{Job: hash})
 	s.received++
 	s.receipts++
 	s.lastMS = t.Now

@@ -119,7 +119,7 @@ func decodeSource(namespace, name string, b []byte) *hookSource {
 	s.received = d.Uint()
 	s.duplicates = d.Uint()
 	s.receipts = d.Uint()
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		s.signal, s.subjectPointer = d.Str(), d.Str()
 	}
 	d.End()
@@ -243,7 +243,7 @@ func (h *hooks) touch(p *hookEndpoint) {
 
 // Flush writes the changed endpoints.
 func Flush(t *txn.Tx) {
-	h := memoryOf(t.M)
+	h := memoryOf(t.Env)
 	for _, p := range h.changed {
 		p.dirty = false
 		if !p.deleted {

@@ -52,7 +52,7 @@ func setHookSource(t *txn.Tx, ns, name string, c *fsmpb.SetWebhook) txn.Answer {
 	s := loadSource(t, ns, name)
 	created := s == nil
 	if created {
-		if memoryOf(t.M).sources >= sourcesMax {
+		if memoryOf(t.Env).sources >= sourcesMax {
 			return txn.Reject(refusal.CodeTooLarge, "the cluster has %d webhook sources, the maximum: delete an unused one", sourcesMax)
 		}
 		s = &hookSource{namespace: ns, name: name, createdMS: t.Now}
@@ -63,7 +63,7 @@ func setHookSource(t *txn.Tx, ns, name string, c *fsmpb.SetWebhook) txn.Answer {
 	}
 	if created {
 		s.id = t.NextSeq()
-		memoryOf(t.M).sources++
+		memoryOf(t.Env).sources++
 	}
 	if created || s.graph != hash {
 		if len(p.Graph) > 0 {
@@ -144,7 +144,7 @@ func setHookEndpoint(t *txn.Tx, ns, name string, c *fsmpb.SetWebhook) txn.Answer
 	if r := checkEndpoint(settings); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	h := memoryOf(t.M)
+	h := memoryOf(t.Env)
 	p := h.byName[ns][name]
 	created := p == nil
 	if created {

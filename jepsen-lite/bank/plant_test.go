@@ -32,7 +32,7 @@ type listed struct {
 // packages compiles and lists the packages that bugs are planted in, with their dependencies.
 func packages(t *testing.T) map[string]listed {
 	t.Helper()
-	args := append([]string{"list"}, buildflags.For(buildflags.Tags(false))...)
+	args := append([]string{"list"}, buildflags.BuildFlags(buildflags.BuildTags(false))...)
 	cmd := exec.Command("go", append(args, "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles", "./cluster", "./sdk/data")...)
 	cmd.Dir, cmd.Stderr = filepath.Join("..", ".."), os.Stderr
 	out, err := cmd.StdoutPipe()

@@ -108,7 +108,7 @@ var quickBuild = []string{"-gcflags=github.com/fanfold/fanfold/...=-l -dwarf=fal
 // build builds jepsen-lite with the chaos tag, and with bug b unless b is nil.
 func build(ctx context.Context, b *Bug, path string) error {
 	if b == nil {
-		return inside.BuildWith(ctx, path, buildflags.Tags(true), quickBuild...)
+		return inside.BuildWith(ctx, path, buildflags.BuildTags(true), quickBuild...)
 	}
 	source, err := inside.Source(ctx)
 	if err != nil {
@@ -124,7 +124,7 @@ func build(ctx context.Context, b *Bug, path string) error {
 		return err
 	}
 	flags := append([]string{"-overlay", overlay}, quickBuild...)
-	return inside.BuildWith(ctx, path, buildflags.Tags(true), flags...)
+	return inside.BuildWith(ctx, path, buildflags.BuildTags(true), flags...)
 }
 
 // try runs a bug's cell until the bug is caught.

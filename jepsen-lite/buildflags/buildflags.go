@@ -10,37 +10,37 @@ import (
 	"strings"
 )
 
-// Tags returns the running binary's build tags, separated by commas. The chaos tag changes what a
+// BuildTags returns the running binary's build tags, separated by commas. The chaos tag changes what a
 // binary does, so it is included only if chaos is set.
-func Tags(chaos bool) string {
-	tags := slices.DeleteFunc(strings.Split(setting("-tags"), ","), func(tag string) bool { return tag == "" || tag == "chaos" })
+func BuildTags(chaos bool) string {
+	tags := slices.DeleteFunc(strings.Split(buildSetting("-tags"), ","), func(tag string) bool { return tag == "" || tag == "chaos" })
 	if chaos {
 		tags = append(tags, "chaos")
 	}
 	return strings.Join(tags, ",")
 }
 
-// For returns the flags of `go build` or `go list` for the given tags, with -trimpath if the
+// BuildFlags returns the flags of `go build` or `go list` for the given tags, with -trimpath if the
 // running binary was built with it.
-func For(tags string) []string {
+func BuildFlags(tags string) []string {
 	flags := []string{"-tags=" + tags}
-	if setting("-trimpath") == "true" {
+	if buildSetting("-trimpath") == "true" {
 		flags = append(flags, "-trimpath")
 	}
 	return flags
 }
 
-// Env returns the environment of this process, with GOFLAGS set to the running binary's build flags
+// BuildEnv returns the environment of this process, with GOFLAGS set to the running binary's build flags
 // and the extra ones.
-func Env(extra ...string) []string {
-	flags := slices.Concat([]string{"-buildvcs=false"}, For(Tags(false)), extra)
-	if setting("-race") == "true" {
+func BuildEnv(extra ...string) []string {
+	flags := slices.Concat([]string{"-buildvcs=false"}, BuildFlags(BuildTags(false)), extra)
+	if buildSetting("-race") == "true" {
 		flags = append(flags, "-race")
 	}
 	return append(os.Environ(), "GOFLAGS="+strings.Join(flags, " "))
 }
 
-func setting(key string) string {
+func buildSetting(key string) string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {
 			if s.Key == key {

@@ -50,7 +50,7 @@ func Build(ctx context.Context, dir string, k Kind) (string, error) {
 	if k.Race {
 		more = []string{"-race"}
 	}
-	if err := BuildWith(ctx, path, buildflags.Tags(k.Faults || Built), more...); err != nil {
+	if err := BuildWith(ctx, path, buildflags.BuildTags(k.Faults || Built), more...); err != nil {
 		return "", fmt.Errorf("%w (or build it in a checkout with `go build -tags chaos -o node ./jepsen-lite`, and pass --node-binary node)", err)
 	}
 	buildCache.paths[k] = path
@@ -74,7 +74,7 @@ func BuildWith(ctx context.Context, path, tags string, flags ...string) error {
 	if err != nil {
 		return err
 	}
-	args := slices.Concat([]string{"build", "-o", path}, buildflags.For(tags), flags)
+	args := slices.Concat([]string{"build", "-o", path}, buildflags.BuildFlags(tags), flags)
 	build := exec.CommandContext(ctx, "go", append(args, "./jepsen-lite")...)
 	build.Dir = source
 	if out, err := build.CombinedOutput(); err != nil {

@@ -38,7 +38,7 @@ func Older(ctx context.Context, commit string) (string, error) {
 	built := fmt.Sprintf("%s.%d", path, os.Getpid()) // other processes may look for the binary
 	defer os.Remove(built)
 	args := []string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", built}
-	args = append(args, buildflags.For(buildflags.Tags(false))...)
+	args = append(args, buildflags.BuildFlags(buildflags.BuildTags(false))...)
 	if err := runIn(ctx, tree, "", "go", append(args, "./jepsen-lite")...); err != nil {
 		return "", err
 	}

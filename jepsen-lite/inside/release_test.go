@@ -33,7 +33,7 @@ func TestRelease_HasNoFaults(t *testing.T) {
 			}
 			t.Parallel()
 			binary := filepath.Join(t.TempDir(), "binary")
-			args := append([]string{"build"}, buildflags.For(buildflags.Tags(c.tags == "chaos"))...)
+			args := append([]string{"build"}, buildflags.BuildFlags(buildflags.BuildTags(c.tags == "chaos"))...)
 			inRepository(t, append(args, "-ldflags=-s -w", "-o", binary, "./"+c.program)...)
 			content, err := os.ReadFile(binary)
 			if err != nil {
@@ -66,7 +66,7 @@ func inRepository(t *testing.T, arguments ...string) string {
 	t.Helper()
 	command := exec.Command("go", arguments...)
 	command.Dir = filepath.Join("..", "..")
-	command.Env = buildflags.Env()
+	command.Env = buildflags.BuildEnv()
 	var errOut bytes.Buffer
 	command.Stderr = &errOut
 	out, err := command.Output()

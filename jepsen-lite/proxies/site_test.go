@@ -57,7 +57,7 @@ func enter() int {
 	if *fanfold == "" {
 		dir, _ := os.MkdirTemp("", "proxies")
 		defer os.RemoveAll(dir)
-		build := append([]string{"build", "-o", dir}, buildflags.For(buildflags.Tags(false))...)
+		build := append([]string{"build", "-o", dir}, buildflags.BuildFlags(buildflags.BuildTags(false))...)
 		if out, err := exec.Command("go", append(build, "../../cmd/fanfold")...).CombinedOutput(); err != nil {
 			fmt.Printf("%v: %s", err, out)
 			return 1

@@ -168,7 +168,7 @@ func (w *world) cut(from int, both bool, to ...int) (mend func()) {
 			if both && by > 0 {
 				w.net.Cut(a, b)
 			} else if both {
-				w.net.Mend(a, b)
+				w.net.Reconnect(a, b)
 			}
 		}
 	}

@@ -23,8 +23,8 @@ import (
 type Runner struct {
 	// Command starts a process that calls Serve on its standard input and output.
 	Command []string
-	// Patience is the real-time timeout of one plan. The default is 2 minutes.
-	Patience time.Duration
+	// Timeout is the real-time timeout of one plan. The default is 2 minutes.
+	Timeout time.Duration
 
 	process *exec.Cmd
 	plans   io.WriteCloser
@@ -40,7 +40,7 @@ func (r *Runner) Run(ctx context.Context, p Plan) (*Result, error) {
 			return nil, err
 		}
 	}
-	timeout := r.Patience
+	timeout := r.Timeout
 	if timeout == 0 {
 		timeout = 2 * time.Minute
 	}

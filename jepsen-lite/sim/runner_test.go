@@ -16,7 +16,7 @@ func TestRunner_SavesTheStacksOfAPlanThatHangs(t *testing.T) {
 	if result, err := r.Run(t.Context(), Plan{}); err != nil || result.Failed() {
 		t.Fatalf("the first plan: %+v, %v", result, err)
 	}
-	r.Patience = time.Millisecond
+	r.Timeout = time.Millisecond
 	result, err := r.Run(t.Context(), Plan{})
 	if err != nil {
 		t.Fatal(err)

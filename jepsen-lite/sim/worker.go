@@ -74,7 +74,7 @@ func (w *world) cutWorker(i int) (mend func()) {
 	}
 	return func() {
 		for _, p := range w.peers {
-			w.net.Mend(one.host, p.ID)
+			w.net.Reconnect(one.host, p.ID)
 		}
 	}
 }

@@ -72,7 +72,7 @@ func (s *Site) Beside(ctx context.Context, backup string) (client *sdk.Client, e
 	}
 	dir, logger := backup+"-restored", slog.New(slog.DiscardHandler)
 	c := cluster.Config{NodeID: "restored", DataDir: dir, APIAddress: ports[0], RaftAddress: ports[1], Logger: logger}
-	if _, err := (cluster.Refound{NodeID: c.NodeID, DataDir: dir, APIAddress: ports[0], RaftAddress: ports[1], Logger: logger}).Run(f); err != nil {
+	if _, err := (cluster.Restore{NodeID: c.NodeID, DataDir: dir, APIAddress: ports[0], RaftAddress: ports[1], Logger: logger}).Run(f); err != nil {
 		return nil, nil, err
 	}
 	node, err := cluster.Open(c)

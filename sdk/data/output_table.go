@@ -144,7 +144,7 @@ func (t *Stored) remove(ctx context.Context) error {
 		caller = taskCluster
 		log = sdk.Log(ctx)
 	}
-	shared, err := storefiles.Clear(ctx, store, t.Dir, caller)
+	shared, err := storefiles.ClearJob(ctx, store, t.Dir, caller)
 	if shared {
 		log.Warn("the table is not removed: "+sharedNotice, "store", t.Store, "dir", t.Dir)
 	}
@@ -349,12 +349,12 @@ func (w workspace) removeIntermediate(ctx context.Context, table []Part) error {
 	for _, part := range table {
 		keep = append(keep, part.Name)
 	}
-	shared, err := storefiles.Clear(ctx, store, w.Dir, taskCluster, keep...)
+	shared, err := storefiles.ClearJob(ctx, store, w.Dir, taskCluster, keep...)
 	if shared {
 		sdk.Log(ctx).Info("intermediate files are kept: " + sharedNotice)
 	}
 	if err == nil && w.Scanned {
-		_, err = storefiles.Clear(ctx, store, scanDir(ctx), taskCluster)
+		_, err = storefiles.ClearJob(ctx, store, scanDir(ctx), taskCluster)
 	}
 	return err
 }

@@ -174,7 +174,7 @@ func (s *Shelf) Get(ctx context.Context, key string, note any) (bool, error) {
 func invalidate(ctx context.Context, store Store, file string) error {
 	// Find the last dash, because the cache's name may contain dashes too.
 	end := strings.LastIndexByte(file, '-')
-	if end < 0 || !strings.HasPrefix(file, storefiles.CacheDir) || !storefiles.IsOwn(file[:end]) {
+	if end < 0 || !strings.HasPrefix(file, storefiles.CacheDir) || !storefiles.IsOwnFile(file[:end]) {
 		return nil
 	}
 	return store.Remove(ctx, file[:end])
@@ -195,7 +195,7 @@ func sweepShelves(ctx context.Context, store Store, now time.Time) error {
 		if err != nil {
 			return err
 		}
-		if !storefiles.IsOwn(e.Name) {
+		if !storefiles.IsOwnFile(e.Name) {
 			continue
 		}
 		at := strings.LastIndexByte(e.Name, '/') + 1

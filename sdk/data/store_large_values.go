@@ -147,7 +147,7 @@ func (l *LargeValues) sweep(ctx context.Context, store Store) error {
 		}
 		days, _, _ := strings.Cut(strings.TrimPrefix(e.Name, storefiles.LargeDir), "/")
 		n, err := strconv.Atoi(days)
-		if err != nil || int(now.Sub(e.Changed)/day) < n || !storefiles.IsOwn(e.Name) {
+		if err != nil || int(now.Sub(e.Changed)/day) < n || !storefiles.IsOwnFile(e.Name) {
 			continue
 		}
 		if err := store.Remove(ctx, e.Name); err != nil {

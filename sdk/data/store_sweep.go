@@ -106,7 +106,7 @@ func listJobs(ctx context.Context, store Store) iter.Seq2[jobFiles, error] {
 				yield(jobFiles{}, err)
 				return
 			}
-			if !storefiles.IsOwn(e.Name) {
+			if !storefiles.IsOwnFile(e.Name) {
 				continue
 			}
 			owner := storefiles.OwnerOf(e.Name)
@@ -235,7 +235,7 @@ func (s *sweeper) remove(ctx context.Context, f jobFiles) error {
 		if err != nil {
 			return err
 		}
-		if storefiles.IsOwn(e.Name) {
+		if storefiles.IsOwnFile(e.Name) {
 			now.add(e)
 			names = append(names, e.Name)
 		}
@@ -243,5 +243,5 @@ func (s *sweeper) remove(ctx context.Context, f jobFiles) error {
 	if now.changed.After(f.changed) || !slices.Equal(now.holds, f.holds) {
 		return nil
 	}
-	return storefiles.Remove(ctx, s.store, dir, names)
+	return storefiles.RemoveFiles(ctx, s.store, dir, names)
 }

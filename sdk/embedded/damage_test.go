@@ -27,7 +27,7 @@ func TestOpen_ADamagedDirectoryIsSavedAsTheErrorSays(t *testing.T) {
 	if err := os.Rename(dir, dir+".damaged"); err != nil {
 		t.Fatal(err)
 	}
-	must(cluster.Refound{NodeID: "n1", DataDir: dir, Logger: quiet.Logger}.Run(&saved))
+	must(cluster.Restore{NodeID: "n1", DataDir: dir, Logger: quiet.Logger}.Run(&saved))
 	n = open(t, dir)
 	work(t.Context(), n.Client(), double)
 	wantResult(t, n.Client(), job.ID(), 42)

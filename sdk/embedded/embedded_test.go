@@ -259,7 +259,7 @@ func TestBackup_RestoresIntoADirectoryThatOpens(t *testing.T) {
 	var file bytes.Buffer
 	must(0, n.Backup(&file))
 	_, snapshot, err := backup.NewReader(&file, nil)
-	must(cluster.Refound{NodeID: "n1", DataDir: dir, Logger: quiet.Logger}.Run(must(snapshot, err)))
+	must(cluster.Restore{NodeID: "n1", DataDir: dir, Logger: quiet.Logger}.Run(must(snapshot, err)))
 	n = open(t, dir)
 	work(t.Context(), n.Client(), double)
 	wantResult(t, n.Client(), job.ID(), 10)

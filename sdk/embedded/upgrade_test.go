@@ -42,7 +42,7 @@ func directoryAfter(t *testing.T, commands ...*fsmpb.Command) string {
 	h.Apply(commands...)
 	var snapshot bytes.Buffer
 	must(h.M.WriteSnapshot(&snapshot))
-	must(cluster.Refound{NodeID: nodeID, DataDir: dir, Logger: quiet.Logger}.Run(&snapshot))
+	must(cluster.Restore{NodeID: nodeID, DataDir: dir, Logger: quiet.Logger}.Run(&snapshot))
 	return dir
 }
 

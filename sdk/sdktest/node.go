@@ -82,7 +82,7 @@ func (n *node) config(listener *pipenet.Listener) cluster.Config {
 		cfg.LeaseTimeout = 12 * time.Hour
 		cfg.SnapshotInterval = time.Hour
 		cfg.StallTimeout = 24 * time.Hour // an in-memory disk cannot stall
-		cfg.Calm = n.cluster.net.Calm
+		cfg.Reliable = n.cluster.net.Reliable
 	}
 	return cfg
 }

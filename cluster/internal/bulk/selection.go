@@ -230,7 +230,7 @@ func (s *Selection) applies(c fsm.Candidate) bool {
 		return !state.Ended()
 	case fsmpb.Bulk_RETRY_NOW:
 		inBackoff := func(d fsm.StepActivity) bool { return d.Activity == fsm.ActivityRetry }
-		return slices.ContainsFunc(c.Summary().Doing, inBackoff) || s.query.Activity == fsm.ActivityThrottled
+		return slices.ContainsFunc(c.Summary().Steps, inBackoff) || s.query.Activity == fsm.ActivityThrottled
 	case fsmpb.Bulk_RETRY:
 		return retryable
 	case fsmpb.Bulk_REWIND:

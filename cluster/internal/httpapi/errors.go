@@ -22,7 +22,7 @@ func infoOf(err error) *apiv1.ErrorInfo {
 	if own, ok := errors.AsType[*apiError](err); ok {
 		return own.info
 	}
-	if info := errorinfo.Of(err); info != nil {
+	if info := errorinfo.ErrorInfo(err); info != nil {
 		return info
 	}
 	return &apiv1.ErrorInfo{Code: "OUTCOME_UNKNOWN",

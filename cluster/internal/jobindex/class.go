@@ -18,14 +18,14 @@ type class struct {
 // with returns the summary of a job of this class that has the given fairness key. It overwrites
 // and returns the given summary.
 func (c *class) with(key string, to *fsm.Summary) *fsm.Summary {
-	doing := append(to.Doing[:0], c.Doing...)
+	doing := append(to.Steps[:0], c.Steps...)
 	for i := range doing {
 		if doing[i].Partition == ownKey {
 			doing[i].Partition = key
 		}
 	}
 	*to = c.Summary
-	to.Partition, to.Doing = key, doing
+	to.Partition, to.Steps = key, doing
 	return to
 }
 
@@ -62,12 +62,12 @@ func (cs *classes) of(s *fsm.Summary) int {
 	add("")
 	cs.doing = cs.doing[:0]
 	clear(cs.seen)
-	for _, d := range s.Doing {
+	for _, d := range s.Steps {
 		d.Step = 0
 		if d.Partition == s.Partition {
 			d.Partition = ownKey
 		}
-		if len(s.Doing) > 1 {
+		if len(s.Steps) > 1 {
 			if cs.seen[d] {
 				continue
 			}
@@ -82,9 +82,9 @@ func (cs *classes) of(s *fsm.Summary) int {
 		return place
 	}
 	c := &class{Summary: *s}
-	c.Doing = slices.Clone(cs.doing)
-	c.otherKeys = slices.ContainsFunc(c.Doing, func(d fsm.StepActivity) bool { return d.Partition != ownKey })
+	c.Steps = slices.Clone(cs.doing)
+	c.otherKeys = slices.ContainsFunc(c.Steps, func(d fsm.StepActivity) bool { return d.Partition != ownKey })
 	cs.places[string(name)], cs.all = len(cs.all), append(cs.all, c)
-	cs.bytes += 256 + 2*len(name) + 80*(len(c.Routes)+len(c.Doing))
+	cs.bytes += 256 + 2*len(name) + 80*(len(c.Routes)+len(c.Steps))
 	return len(cs.all) - 1
 }

@@ -113,7 +113,7 @@ func (q *Matcher) selectsTimeless(s *fsm.Summary) bool {
 	case (q.Queue != "" || q.Task != "") && !slices.ContainsFunc(s.Routes, q.selectsRoute):
 		return false
 	case q.Partition != "" && s.Partition != q.Partition &&
-		!slices.ContainsFunc(s.Doing, func(d fsm.StepActivity) bool { return d.Partition == q.Partition }):
+		!slices.ContainsFunc(s.Steps, func(d fsm.StepActivity) bool { return d.Partition == q.Partition }):
 		return false
 	case q.Activity == 0:
 		return true

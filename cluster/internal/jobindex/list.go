@@ -51,7 +51,7 @@ func (x *Index) Retrying(
 ) (ids []fsm.JobID, partial bool, err error) {
 	q := NewMatcher(x.machine(), Filter{Namespace: namespace, State: fsm.JobRunning, Queue: queue, Task: task})
 	retrying := func(s *fsm.Summary) bool {
-		return s.Namespace == namespace && slices.ContainsFunc(s.Doing, func(d fsm.StepActivity) bool {
+		return s.Namespace == namespace && slices.ContainsFunc(s.Steps, func(d fsm.StepActivity) bool {
 			return d.Activity == fsm.ActivityRetry && q.selectsRoute(d.Route)
 		})
 	}

@@ -194,5 +194,5 @@ func (q *Query) IdleStep(c fsm.Candidate) *fsm.StepActivity {
 	if at < 0 || activity == fsm.ActivityStarted {
 		return nil
 	}
-	return &s.Doing[at]
+	return &s.Steps[at]
 }

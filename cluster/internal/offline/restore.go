@@ -25,7 +25,7 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// Restore creates the data directories of a new cluster from a snapshot. cluster.Refound supplies
+// Restore creates the data directories of a new cluster from a snapshot. cluster.Restore supplies
 // the defaults, and validates the members.
 type Restore struct {
 	DataDir  string        // must be missing, empty, or left by an unfinished restore
@@ -120,7 +120,7 @@ func (r Restore) Run(snapshot io.Reader) (done Restored, err error) {
 
 func (r Restore) writeMembers(snapshot io.Reader) (done Restored, err error) {
 	var first string // path of the first member's state
-	var at fsm.Witness
+	var at fsm.SnapshotMeta
 	for _, p := range r.Members {
 		dir, err := datadir.OpenStateDir(vfs.Default, filepath.Join(r.dirOf(p), datadir.StateSubdir))
 		if err != nil {
@@ -152,7 +152,7 @@ func (r Restore) writeMembers(snapshot io.Reader) (done Restored, err error) {
 
 // buildState builds the state that all members start with. w is the position at which their logs
 // begin.
-func (r Restore) buildState(path string, snapshot io.Reader) (done Restored, w fsm.Witness, err error) {
+func (r Restore) buildState(path string, snapshot io.Reader) (done Restored, w fsm.SnapshotMeta, err error) {
 	options := fsm.Options{Logger: r.Logger, Background: func(hash func()) { go hash() }}
 	machine, _, err := fsm.Restore(vfs.Default, path, snapshot, options)
 	if err != nil {

@@ -35,22 +35,22 @@ var ErrIncomplete = errors.New("the node's data is incomplete")
 // or rebuilt, it returns an exit.Error with exit.Corruption.
 func SnapshotOfDisk(
 	ctx context.Context, dataDir, scratch string, logger *slog.Logger, to io.Writer,
-) (fsm.Witness, error) {
+) (fsm.SnapshotMeta, error) {
 	if err := os.MkdirAll(scratch, 0o700); err != nil {
-		return fsm.Witness{}, err
+		return fsm.SnapshotMeta{}, err
 	}
 	lock, err := datadir.LockToRead(dataDir)
 	if err != nil {
-		return fsm.Witness{}, err
+		return fsm.SnapshotMeta{}, err
 	}
 	defer lock.Close()
 	if err := datadir.CheckFinished(vfs.Default, dataDir); err != nil {
-		return fsm.Witness{}, err
+		return fsm.SnapshotMeta{}, err
 	}
 	node := stoppedNode{dataDir: dataDir, logger: logger, scratch: scratch}
 	states, err := node.inspect()
 	if err != nil {
-		return fsm.Witness{}, err
+		return fsm.SnapshotMeta{}, err
 	}
 	var damage error
 	for _, state := range states {
@@ -62,7 +62,7 @@ func SnapshotOfDisk(
 	}
 	reason := fmt.Sprintf("the state in %s is damaged, and the log cannot rebuild it: %v; keep the directory, and "+
 		"use another node's disk or restore an earlier backup", dataDir, damage)
-	return fsm.Witness{}, exit.Mark(errors.New(reason), &exit.Error{Code: exit.Corruption, Reason: reason})
+	return fsm.SnapshotMeta{}, exit.Mark(errors.New(reason), &exit.Error{Code: exit.Corruption, Reason: reason})
 }
 
 // errUnusableState marks a state of which nothing was written, so that another one can be tried.
@@ -113,7 +113,7 @@ func (s *stoppedNode) inspect() ([]datadir.Current, error) {
 }
 
 // snapshot applies the log to a copy of a state, and writes the result.
-func (s *stoppedNode) snapshot(ctx context.Context, state datadir.Current, to io.Writer) (w fsm.Witness, err error) {
+func (s *stoppedNode) snapshot(ctx context.Context, state datadir.Current, to io.Writer) (w fsm.SnapshotMeta, err error) {
 	copied, err := os.MkdirTemp(s.scratch, "state")
 	if err != nil {
 		return w, err

@@ -41,7 +41,7 @@ func TestFaults(t *testing.T) {
 			cmd := exec.Command("go", "test", "-overlay", overlay, "./cluster", "-count=1", "-timeout=0",
 				"-vet=off", "-failfast", "-run=^TestOperator$", "-operator.seeds=300")
 			cmd.Dir = repository
-			cmd.Env = buildflags.Env()
+			cmd.Env = buildflags.BuildEnv()
 			output, _ := cmd.CombinedOutput() // a failed build must not count, so the text decides
 			t.Logf("%s", output)
 			if !regexp.MustCompile(violation).Match(output) {

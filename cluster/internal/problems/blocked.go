@@ -61,7 +61,7 @@ func (f *Facts) blockedSchedules() (all []found) {
 func (f *Facts) heldKeys() []found {
 	all := f.attemptsHoldingKeys()
 	for _, r := range f.Census {
-		for _, line := range r.Lines {
+		for _, line := range r.ContendedKeys {
 			p := f.keyLine(f.queue(r.Queue), line)
 			sameJob := func(other found) bool { return other.Job == line.Holdup.Job.String() }
 			switch i := slices.IndexFunc(all, sameJob); {
@@ -84,7 +84,7 @@ func (f *Facts) heldKeys() []found {
 // A line is listed after backedUpAfter if its holder is paused or has failed, and after blockedAfter
 // if the holder runs or is queued. With a latency target, any such line is severe once it is late.
 // With the default target, a late line is severe only if its holder is stuck or the line grows.
-func (f *Facts) keyLine(q *apiv1.Queue, line fsm.KeyLine) *apiv1.Problem {
+func (f *Facts) keyLine(q *apiv1.Queue, line fsm.ContendedKey) *apiv1.Problem {
 	h := line.Holdup
 	moves := (h.Queued || h.Attempt.SinceMS != 0) && !line.Limited
 	halted := f.stuck(h) || h.PausedMS != 0 || h.Failures > 0

@@ -84,7 +84,7 @@ func (f *Facts) hasMapReduces(v *fsm.View, r recentNotices) bool {
 	if len(r.mapReduce) > 0 {
 		return true
 	}
-	tasks := slices.Collect(maps.Keys(v.M.LastSuccesses(f.Namespace)))
+	tasks := slices.Collect(maps.Keys(v.Machine.LastSuccesses(f.Namespace)))
 	return slices.ContainsFunc(tasks, notices.IsPlan)
 }
 

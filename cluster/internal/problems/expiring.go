@@ -32,7 +32,7 @@ func (f *Facts) expiring(line *history.Timeline) *apiv1.Problem {
 	// The few jobs of a burst that start in time succeed after the others have expired. That ends
 	// nothing.
 	rule := taskRule
-	rule.minCalm = stalledAfter
+	rule.minQuiet = stalledAfter
 	e := lastEpisode(line, rule)
 	if e == nil || f.lasts(line.Intervals[e.last].EndMS, endedFor) {
 		return nil

@@ -23,7 +23,7 @@ import (
 // jobRule reports 5 failed jobs of 5, 8 of 20, or 24 of 100. Its share is twice that of taskRule,
 // which a workflow with a steady 5% of failures would reach by chance every few thousand jobs. Its
 // failures may lie far apart, because a workflow may have only a job an hour.
-var jobRule = episodeRule{oneIn: 5, minExcess: 20, minCalm: minCalm, maxCalm: 24 * time.Hour}
+var jobRule = episodeRule{oneIn: 5, minExcess: 20, minQuiet: minQuiet, maxQuiet: 24 * time.Hour}
 
 const (
 	// One burst of failed jobs may be a batch of bad inputs, unless it has largeBurst of them, or

@@ -23,9 +23,9 @@ const (
 	// expectedFailures is how many failures must have stayed away for an episode to end. The chance
 	// of that is under 1%.
 	expectedFailures = 5
-	// minCalm is the shortest time that can end an episode, and maxCalm ends it without successes.
-	minCalm = 10 * time.Second
-	maxCalm = 10 * time.Minute
+	// minQuiet is the shortest time that can end an episode, and maxQuiet ends it without successes.
+	minQuiet = 10 * time.Second
+	maxQuiet = 10 * time.Minute
 	// deployLead is how long before a change a deploy can have caused it.
 	deployLead = 10 * time.Minute
 	// deployPrecision is the longest interval from which the order of a deploy and a change is judged.
@@ -36,13 +36,13 @@ const (
 
 // episodeRule says how a timeline is divided into episodes.
 type episodeRule struct {
-	oneIn            int64 // an episode has more than one failure in so many
-	minExcess        int64 // the excessOver(oneIn) from which it is reported
-	minCalm, maxCalm time.Duration
+	oneIn              int64 // an episode has more than one failure in so many
+	minExcess          int64 // the excessOver(oneIn) from which it is reported
+	minQuiet, maxQuiet time.Duration
 }
 
 // taskRule finds the episodes of a task's attempts.
-var taskRule = episodeRule{oneIn: 10, minExcess: minExcess, minCalm: minCalm, maxCalm: maxCalm}
+var taskRule = episodeRule{oneIn: 10, minExcess: minExcess, minQuiet: minQuiet, maxQuiet: maxQuiet}
 
 // attempts counts finished attempts.
 type attempts struct{ failed, succeeded uint64 }
@@ -83,9 +83,9 @@ type episode struct {
 
 // endedBy reports whether the episode was over at a time.
 func (e *episode) endedBy(line *history.Timeline, ms int64) bool {
-	calm := ms - line.Intervals[e.last].EndMS
-	refuted := calm >= e.rule.minCalm.Milliseconds() && e.within.refutedBy(e.after.succeeded)
-	return refuted || calm >= e.rule.maxCalm.Milliseconds()
+	quiet := ms - line.Intervals[e.last].EndMS
+	refuted := quiet >= e.rule.minQuiet.Milliseconds() && e.within.refutedBy(e.after.succeeded)
+	return refuted || quiet >= e.rule.maxQuiet.Milliseconds()
 }
 
 // firstFailures counts the tasks that began to fail in the episode.
@@ -140,11 +140,11 @@ func lastEpisode(line *history.Timeline, rule episodeRule) (reported *episode) {
 	var e *episode
 	for i, in := range line.Intervals {
 		a := attemptsIn(in)
-		calm := a.excessOver(rule.oneIn) <= 0
+		quiet := a.excessOver(rule.oneIn) <= 0
 		switch {
-		case calm && e != nil:
+		case quiet && e != nil:
 			e.after = e.after.plus(a)
-		case calm:
+		case quiet:
 		case e == nil, e.endedBy(line, in.StartMS), e != reported && e.within.plus(e.after).excessOver(rule.oneIn) <= 0:
 			e = &episode{first: i, last: i, within: a, rule: rule}
 		default:

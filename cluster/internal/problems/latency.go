@@ -86,7 +86,7 @@ func (f *Facts) fallsBehind(q *apiv1.Queue, sinceMS int64) bool {
 
 // grows reports whether more jobs have lately joined a key's line than can have left it. Nothing
 // counts those that left, but each has run the line's first task, and only one at a time.
-func (f *Facts) grows(line fsm.KeyLine) bool {
+func (f *Facts) grows(line fsm.ContendedKey) bool {
 	var succeeded, runMS uint64
 	for _, in := range f.intervals(history.Key{Task: line.Lane.Task}) {
 		if in.EndMS > line.RecentMS {

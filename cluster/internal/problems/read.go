@@ -21,7 +21,7 @@ func (f *Facts) Read(v *fsm.View) (err error) {
 		return err
 	}
 	if len(f.Failing)+len(f.Census) > 0 {
-		f.Succeeded = v.M.LastSuccesses(f.Namespace)
+		f.Succeeded = v.Machine.LastSuccesses(f.Namespace)
 	}
 	if f.Conflicts, err = v.GraphConflicts(f.Namespace); err != nil {
 		return err

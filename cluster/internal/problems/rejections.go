@@ -22,8 +22,8 @@ func (f *Facts) fullQuotas() (all []found) {
 			Advice:   quotaAdvice, Command: "fanfold cluster budget",
 		}, "the cluster"})
 	}
-	used := fsm.Tally{Jobs: f.Usage.Used.Jobs, Bytes: f.Usage.Used.Bytes}
-	if p, raised := fullQuota(used, fsm.Tally{Jobs: f.Usage.Quota.Jobs, Bytes: f.Usage.Quota.Bytes}); p != nil {
+	used := fsm.JobUsage{Jobs: f.Usage.Used.Jobs, Bytes: f.Usage.Used.Bytes}
+	if p, raised := fullQuota(used, fsm.JobUsage{Jobs: f.Usage.Quota.Jobs, Bytes: f.Usage.Quota.Bytes}); p != nil {
 		p.Title = "Namespace " + f.Namespace + " rejects new jobs"
 		if quota := f.Usage.Quota.Bytes; quota > 0 && used.Bytes >= quota {
 			p.Evidence += f.keptEvidence()
@@ -38,8 +38,8 @@ func (f *Facts) fullQuotas() (all []found) {
 	for _, q := range f.Queues {
 		jobs := q.GetJobs().GetUnfinished()
 		budget := q.GetSettings().GetBudget()
-		used := fsm.Tally{Jobs: jobs.GetJobs(), Bytes: jobs.GetBytes()}
-		if p, raised := fullQuota(used, fsm.Tally{Jobs: budget.GetJobs(), Bytes: budget.GetBytes()}); p != nil {
+		used := fsm.JobUsage{Jobs: jobs.GetJobs(), Bytes: jobs.GetBytes()}
+		if p, raised := fullQuota(used, fsm.JobUsage{Jobs: budget.GetJobs(), Bytes: budget.GetBytes()}); p != nil {
 			p.Queue = q.GetName()
 			p.Title = "Queue " + p.Queue + " rejects new jobs"
 			p.Command = f.commandOn(p.Queue, "queue", "set", "--budget", strings.Join(raised, ","))
@@ -61,7 +61,7 @@ func (f *Facts) keptEvidence() string {
 
 // fullQuota returns a problem if a quota is reached. raised has all of its limits, as in
 // "jobs=200", with those that are reached set to twice their use.
-func fullQuota(used, quota fsm.Tally) (p *apiv1.Problem, raised []string) {
+func fullQuota(used, quota fsm.JobUsage) (p *apiv1.Problem, raised []string) {
 	var evidence []string
 	check := func(key string, used, limit uint64, what string, format func(uint64) string) {
 		if limit == 0 {

@@ -20,7 +20,7 @@ const RetireAfter = 5 * time.Second
 // Received is a complete and verified state from the leader. It has no effect until it is activated,
 // and a restart removes it.
 type Received struct {
-	fsm.Witness
+	fsm.SnapshotMeta
 	replica       *Replica
 	machine       *fsm.Machine // nil once activated or discarded
 	before, after datadir.Current
@@ -34,10 +34,10 @@ func (r *Replica) Receive(from io.Reader, index, term uint64) (*Received, error)
 	}
 	s := &Received{replica: r, before: before, after: datadir.Current{Installed: index}}
 	if s.after.Number, err = r.dir.Next(before.Number, r.logger); err == nil {
-		s.machine, s.Witness, err = fsm.Restore(r.disk, s.path(), from, r.options)
+		s.machine, s.SnapshotMeta, err = fsm.Restore(r.disk, s.path(), from, r.options)
 	}
 	if err == nil {
-		err = r.verify(s.machine, s.Witness, index, term)
+		err = r.verify(s.machine, s.SnapshotMeta, index, term)
 	}
 	if err != nil {
 		s.Discard()
@@ -80,7 +80,7 @@ func (s *Received) Discard() {
 	s.machine = nil
 }
 
-func (r *Replica) verify(next *fsm.Machine, w fsm.Witness, index, term uint64) error {
+func (r *Replica) verify(next *fsm.Machine, w fsm.SnapshotMeta, index, term uint64) error {
 	if w.Index != index || w.Term != term {
 		return fmt.Errorf("it was announced as index %d of term %d, but is index %d of term %d", index, term, w.Index, w.Term)
 	}

@@ -34,10 +34,10 @@ func (s *SnapshotStore) send() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	machine := s.replica.Machine()
 	index, _ := machine.Applied()
 	s.catchUps.Begin(o, index)
-	pinned := make(chan fsm.Witness)
+	pinned := make(chan fsm.SnapshotMeta)
 	go func() {
 		defer close(o.done)
-		o.err = machine.WithSnapshot(func(at fsm.Witness, write func(io.Writer) error) error {
+		o.err = machine.WithSnapshot(func(at fsm.SnapshotMeta, write func(io.Writer) error) error {
 			pinned <- at
 			select {
 			case <-o.start:

@@ -232,7 +232,7 @@ func (r *Replica) write(what string, do func(*fsm.Machine) error) error {
 		return fmt.Errorf("cluster: cannot %s: an earlier write to the state failed", what)
 	}
 	progress := func() uint64 {
-		at := m.Doing()
+		at := m.ApplyStatus()
 		return at.Index + at.Progress + m.TableWrites()
 	}
 	defer r.watch.BeginLong(what, progress, func() (int, string) {
@@ -266,7 +266,7 @@ func (r *Replica) write(what string, do func(*fsm.Machine) error) error {
 // exitAtEntry builds the exit error for the entry being applied, and tells the operator how to skip
 // it.
 func (r *Replica) exitAtEntry(m *fsm.Machine, code int, what string) *exit.Error {
-	at := m.Doing()
+	at := m.ApplyStatus()
 	var logs []*raft.Log
 	if applying := r.applying.Load(); applying != nil {
 		logs = *applying

@@ -54,7 +54,7 @@ func (s *SnapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{meta}, nil
 }
 
-func snapshotMeta(id string, w fsm.Witness) (*raft.SnapshotMeta, error) {
+func snapshotMeta(id string, w fsm.SnapshotMeta) (*raft.SnapshotMeta, error) {
 	if len(w.Configuration) == 0 {
 		return nil, fmt.Errorf("cluster: the state at index %d has no Raft configuration", w.Index)
 	}
@@ -74,7 +74,7 @@ func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	if received == nil {
 		return nil, nil, errors.New("cluster: no snapshot was received")
 	}
-	meta, err := snapshotMeta(id, received.Witness)
+	meta, err := snapshotMeta(id, received.SnapshotMeta)
 	return meta, io.NopCloser(strings.NewReader("")), err
 }
 

@@ -88,7 +88,7 @@ func ask(
 	// A node with tokens has a cluster, and compares that with the header before it asks for one.
 	req := connect.NewRequest(brief)
 	req.Header().Set(wire.ClusterHeader, own)
-	if _, err := method.CallUnary(ctx, req); errorinfo.Of(err).GetCode() == codeOtherCluster {
+	if _, err := method.CallUnary(ctx, req); errorinfo.ErrorInfo(err).GetCode() == codeOtherCluster {
 		return nil, true, nil
 	}
 	return nil, false, err

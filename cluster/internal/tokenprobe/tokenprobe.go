@@ -54,7 +54,7 @@ func Ask(ctx context.Context, client *http.Client, address, cluster string) Answ
 		return Exist
 	case err == nil:
 		return Absent
-	case subcode.Of(errorinfo.Of(err)) == subcode.TokenRequired:
+	case subcode.Of(errorinfo.ErrorInfo(err)) == subcode.TokenRequired:
 		return Exist
 	case !connect.IsWireError(err):
 		return Unknown

@@ -119,8 +119,8 @@ func TestStreamLayer_CloseEndsEveryConnection(t *testing.T) {
 // Raft must get only the bytes after a preamble of this cluster, or of a node without a cluster.
 func FuzzPreamble(f *testing.F) {
 	ours := strings.Repeat("ab", 16)
-	seeds := fuzz.Texts(string(preamble(ours))+"a call", string(preamble(""))+"a call", string(preamble(strings.Repeat("ac", 16))), "GET / HTTP/1.1\r\n\r\n")
-	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, sent []byte) {
+	seeds := fuzz.FuzzSeeds(string(preamble(ours))+"a call", string(preamble(""))+"a call", string(preamble(strings.Repeat("ac", 16))), "GET / HTTP/1.1\r\n\r\n")
+	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, sent []byte) {
 		idle, _ := net.Pipe()
 		defer idle.Close()
 		got, _ := io.ReadAll(&inboundConn{

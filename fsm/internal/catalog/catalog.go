@@ -41,7 +41,7 @@ func Announce(t *txn.Tx, c *fsmpb.AnnounceWorkflows) txn.Answer {
 	if r := txn.RequireVersion(t, meta.VersionCatalog, "announcing workflows needs"); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	s := t.M.Session(c.Session)
+	s := t.Env.Session(c.Session)
 	switch {
 	case s == nil:
 		return txn.Reject(refusal.CodeNotFound, "session %d has ended: open a new one", c.Session)
@@ -68,7 +68,7 @@ func Announce(t *txn.Tx, c *fsmpb.AnnounceWorkflows) txn.Answer {
 
 // Withdraw removes a session that drains or ends from its release, if it has one.
 func Withdraw(t *txn.Tx, session uint64) {
-	s := t.M.Session(session)
+	s := t.Env.Session(session)
 	if s == nil || !t.Since(meta.VersionCatalog) {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 // namespace's usage is the size of those.
 func Check(c *kernel.Checker) {
 	balance := map[string]int64{} // what is stored, less what the records say
-	for k, b := range c.M.Stored().ScanTag(record.TagCatalog) {
+	for k, b := range c.Machine.Stored().ScanTag(record.TagCatalog) {
 		namespace, _, _ := strings.Cut(string(k[2:]), "\x00")
 		switch k[1] {
 		case partDefinition:
@@ -36,9 +36,9 @@ func Check(c *kernel.Checker) {
 				balance[string(definition)]--
 			}
 		case partSession:
-			if s := c.M.Session(record.BigEndian.Uint64(k[2:])); s != nil && !s.Draining {
+			if s := c.Machine.Session(record.BigEndian.Uint64(k[2:])); s != nil && !s.Draining {
 				balance[string(b)]++
-				if s.Version != "" && c.M.State.Version >= meta.VersionPinnedGraphs {
+				if s.Version != "" && c.Machine.State.Version >= meta.VersionPinnedGraphs {
 					balance[string(keyMembers(s, b))]++
 				}
 			}

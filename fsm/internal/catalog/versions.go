@@ -94,7 +94,7 @@ func Upgraded(t *txn.Tx, before uint32) {
 		sessions = append(sessions, record.BigEndian.Uint64(k[2:]))
 	})
 	for _, id := range sessions {
-		joinVersion(t, t.M.Session(id), t.MustGet(keySession(id)))
+		joinVersion(t, t.Env.Session(id), t.MustGet(keySession(id)))
 	}
 }
 

@@ -80,10 +80,10 @@ func (k *Kind) Encode() []byte {
 func DecodeKind(id uint32, b []byte) *Kind {
 	d := record.NewDecoder("kind", b)
 	k := &Kind{ID: id, Namespace: d.Str(), Name: d.Str(), Types: d.Str(), LiveSteps: d.Uint()}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		k.Defaults = append([]byte(nil), d.Bytes()...) // nil if there are none
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		k.Home, k.QueueScoped = d.Str(), d.Bool()
 		for n := d.Uint(); n > 0 && !d.Bad; n-- {
 			var s ScopedDefaults
@@ -94,10 +94,10 @@ func DecodeKind(id uint32, b []byte) *Kind {
 			k.Scoped = append(k.Scoped, s)
 		}
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		k.Routes = decodeRoutes(d)
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		k.RecheckMS = d.Int()
 	}
 	d.End()

@@ -18,9 +18,9 @@ type Lease struct {
 	Revoked bool   // the attempt is void, but still occupies its slot
 	Cause   string // why it was revoked
 
-	GrantedMS int64
-	LimitMS   int64 // when the attempt times out; 0 = never
-	PulseMS   int64 // the heartbeat timeout; 0 = none
+	GrantedMS   int64
+	LimitMS     int64 // when the attempt times out; 0 = never
+	HeartbeatMS int64 // the heartbeat timeout; 0 = none
 
 	stored bool // Pebble has a record of it
 	dirty  bool // it has changed since the last commit
@@ -35,7 +35,7 @@ func EncodeLease(l *Lease) []byte {
 	e.Str(l.Cause)
 	e.Int(l.GrantedMS)
 	e.Int(l.LimitMS)
-	e.Uint(uint64(l.PulseMS))
+	e.Uint(uint64(l.HeartbeatMS))
 	e.Uint(uint64(l.Kind))
 	e.Uint(l.Part)
 	return e
@@ -50,7 +50,7 @@ func DecodeLease(b []byte) *Lease {
 	l.Cause = d.Str()
 	l.GrantedMS = d.Int()
 	l.LimitMS = d.Int()
-	l.PulseMS = int64(d.Uint())
+	l.HeartbeatMS = int64(d.Uint())
 	l.Kind = d.U32()
 	l.Part = d.Uint()
 	d.End()

@@ -106,15 +106,15 @@ func DecodeQueue(id uint32, b []byte) *Queue {
 	for i := range q.Ended {
 		q.Ended[i] = Usage{d.Uint(), d.Uint()}
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		q.noPrefetchTasks = d.Uint()
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		q.ReplyBytes = d.Uint()
 	}
-	q.Deleted = len(d.B) > 0 && d.Bool()
-	q.StartedFirst = len(d.B) > 0 && d.Bool()
-	q.yielded = len(d.B) > 0 && d.Bool()
+	q.Deleted = len(d.Rest) > 0 && d.Bool()
+	q.StartedFirst = len(d.Rest) > 0 && d.Bool()
+	q.yielded = len(d.Rest) > 0 && d.Bool()
 	d.End()
 	return q
 }

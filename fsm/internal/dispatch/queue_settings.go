@@ -72,12 +72,12 @@ func DecodeQueueSettings(b []byte) *QueueSettings {
 	c.PurgeCursor = d.Bytes()
 	c.PurgeDue = d.Int()
 	c.Purged = d.Uint()
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		for i := range c.Keep {
 			c.Keep[i].Aside = Usage{Jobs: d.Uint(), Bytes: d.Uint()}
 		}
 	}
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		c.LatencyTargetMS = d.Int()
 		c.ResumedMS = d.Int()
 	}

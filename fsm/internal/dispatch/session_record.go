@@ -105,35 +105,35 @@ func DecodeSession(id uint64, b []byte) *Session {
 		k := d.Str()
 		s.Labels[k] = d.Str()
 	}
-	for i := 0; len(d.B) > 0 && !d.Bad && i < len(s.Slots); i++ {
+	for i := 0; len(d.Rest) > 0 && !d.Bad && i < len(s.Slots); i++ {
 		s.Slots[i].Prefetch = d.U32()
 	}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		s.Away = d.Bool()
 	}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		s.Version = d.Str()
 	}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		s.Announced, s.isolate, s.disconnectedMS = d.Bool(), d.Bool(), d.Int()
 		s.host = isolation.Host{Reserved: d.Bool(), SinceMS: d.Int(), First: d.Fence(), UntilMS: d.Int()}
 	}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		s.Key = d.Uint()
 	}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		s.SilentSinceMS = d.Int()
 	}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		s.host.DecodeGroup(d)
 	}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		s.DrainedMS, s.host.Admits = d.Int(), d.Bool()
 		for n := d.Uint(); n > 0 && !d.Bad; n-- {
 			s.Failures = append(s.Failures, Failures{Kind: d.U32(), Count: d.Uint(), FirstMS: d.Int(), LastMS: d.Int()})
 		}
 	}
-	s.Stopped = len(d.B) > 0 && d.Bool()
+	s.Stopped = len(d.Rest) > 0 && d.Bool()
 	d.End()
 	return s
 }

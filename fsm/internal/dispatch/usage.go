@@ -24,8 +24,8 @@ func (a *Usage) change(jobs, bytes int64) {
 // EndedStates lists the terminal job states in the order of Queue.Ended, which is stored.
 var EndedStates = [...]record.JobState{record.JobSuccess, record.JobFailure, record.JobCanceled}
 
-// EndedTally returns the usage of the queue's jobs that ended in state s.
-func (q *Queue) EndedTally(s record.JobState) *Usage { return &q.Ended[s-record.JobSuccess] }
+// EndedUsage returns the usage of the queue's jobs that ended in state s.
+func (q *Queue) EndedUsage(s record.JobState) *Usage { return &q.Ended[s-record.JobSuccess] }
 
 // Stored returns the bytes of all jobs of the queue, unfinished or ended, and of their replies.
 func (q *Queue) Stored() uint64 {
@@ -66,7 +66,7 @@ func (s *NamespaceUsage) atLeaseLimit() bool {
 // jobs only.
 func (n *Registry) AddUsage(q *Queue, s record.JobState, jobs, bytes int64) {
 	if s.Ended() {
-		q.EndedTally(s).change(jobs, bytes)
+		q.EndedUsage(s).change(jobs, bytes)
 		jobs = 0
 	} else {
 		q.Live.change(jobs, bytes)

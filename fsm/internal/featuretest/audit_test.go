@@ -23,7 +23,7 @@ func deeds(t *testing.T, m *fsm.Machine, f audit.Filter, page int) (all []string
 	defer v.Close()
 	var after audit.Place
 	for {
-		some, next, err := v.Deeds(f, after, page)
+		some, next, err := v.AuditEvents(f, after, page)
 		if err != nil || len(some) > page {
 			t.Fatalf("%d deeds, %v", len(some), err)
 		}

@@ -56,7 +56,7 @@ func TestDelete_AStuckDeletionResumesWithTheUpgrade(t *testing.T) {
 	h.Apply(kernel.FinishUpgrade(meta.Version4), submitIn(t, "old", "job", "q"))
 	h.Apply(remove("old"))
 	h.M.Opts.CheckInvariants = false
-	timer := record.KeyTimer(h.Now+1, record.DutyNamespace, record.TaskRef{Shard: h.Index})
+	timer := record.KeyTimer(h.Now+1, record.TimerDeleteNamespace, record.TaskRef{Shard: h.Index})
 	data, err := entry.EncodeEntry(h.Now, nil)
 	if err == nil {
 		data, err = entry.WithoutTimer(data, hex.EncodeToString(timer))

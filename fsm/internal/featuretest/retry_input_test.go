@@ -258,7 +258,7 @@ func TestRetryInput_TakesTheUniqueKeyOfTheNewInput(t *testing.T) {
 	s := newUndoScenario(t, meta.Version)
 	submit := func(name, input string) *fsmpb.Command {
 		doc := []byte(input)
-		key := &fsmpb.Unique{Derived: true, Key: inputkey.OfBytes(doc), ByValue: inputkey.OfValue(doc)}
+		key := &fsmpb.Unique{Derived: true, Key: inputkey.InputKeyOfBytes(doc), ByValue: inputkey.InputKeyOfValue(doc)}
 		return fsmtest.Unique(fsmtest.Submit(name, fsmtest.Build(t, "w", payout), input), key)
 	}
 	s.dies, s.hangs = nameSet("pay(1)"), nameSet("pay(2)", "pay'(3)")

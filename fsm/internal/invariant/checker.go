@@ -15,7 +15,7 @@ import (
 // Checker holds the state of one consistency check. It first collects what the job records imply,
 // and then compares that with the indexes, the counters and memory.
 type Checker struct {
-	M               *txn.Env
+	Env             *txn.Env
 	checkFeaturesOf func(*job.Job) (held bool)
 	errs            []error
 
@@ -38,7 +38,7 @@ type Checker struct {
 	pinned             map[uint32]uint64 // unfinished jobs, by pinned version
 	Refs               map[record.GraphHash]uint64
 	checkpoints        map[record.TaskRef]checkpointCount // of the job that is being checked
-	Tallies            map[uint32]*dispatch.Queue         // expected usage, by queue
+	QueueUsage         map[uint32]*dispatch.Queue         // expected usage, by queue
 	retentionKeys      map[string]bool
 }
 
@@ -48,8 +48,8 @@ type Checker struct {
 func (c *Checker) Run(m *txn.Env, checkJob func(*job.Job) (held bool), checkFeatures func()) (err error) {
 	defer record.Catch(&err)
 	*c = Checker{
-		M: m, checkFeaturesOf: checkJob, runnable: make(map[string]bool), Timers: make(map[string]bool), leases: make(map[string]bool),
-		Tallies: make(map[uint32]*dispatch.Queue), retentionKeys: make(map[string]bool),
+		Env: m, checkFeaturesOf: checkJob, runnable: make(map[string]bool), Timers: make(map[string]bool), leases: make(map[string]bool),
+		QueueUsage: make(map[uint32]*dispatch.Queue), retentionKeys: make(map[string]bool),
 		optionalTimers: make(map[string]bool), deferred: make(map[record.JobID]bool),
 		pending: make(map[uint32]uint64), started: make(map[uint32]uint64), liveSteps: make(map[uint32]uint64), Refs: make(map[record.GraphHash]uint64),
 		checkpoints:        make(map[record.TaskRef]checkpointCount),
@@ -92,13 +92,13 @@ func (c *Checker) Bad(format string, args ...any) {
 // timers, it also expects one for each unclaimed blob.
 func (c *Checker) Index(what string, tag byte, want map[string]bool) {
 	if tag == record.TagTimer {
-		for k, b := range c.M.Disk.ScanTag(record.TagBlob) {
+		for k, b := range c.Env.Disk.ScanTag(record.TagBlob) {
 			if bl := job.DecodeBlob(b); bl.Owner.IsZero() {
-				want[string(record.KeyTimer(bl.Expires, record.DutyBlob, job.BlobTimer(record.BlobID(k[1:]))))] = true
+				want[string(record.KeyTimer(bl.Expires, record.TimerUnusedUpload, job.BlobTimer(record.BlobID(k[1:]))))] = true
 			}
 		}
 	}
-	for k := range c.M.Disk.ScanTag(tag) {
+	for k := range c.Env.Disk.ScanTag(tag) {
 		if !want[string(k)] && !c.optionalTimers[string(k)] && !record.OfNoRecord(k) {
 			c.Bad("%s %x has no record", what, k)
 		}
@@ -121,8 +121,8 @@ func byTag(keys map[string]bool, tag byte) map[string]bool {
 
 // WallKey returns the expected key of a wall-clock timer. A timer that was set below
 // VersionTwoClocks stays among the elapsed-time timers, so that key is returned if it exists.
-func (c *Checker) WallKey(due int64, d record.Duty, ref record.TaskRef) []byte {
-	if k := record.KeyTimer(due, d, ref); c.M.State.Version < meta.VersionTwoClocks || c.M.Disk.Get(k) != nil {
+func (c *Checker) WallKey(due int64, d record.TimerKind, ref record.TaskRef) []byte {
+	if k := record.KeyTimer(due, d, ref); c.Env.State.Version < meta.VersionTwoClocks || c.Env.Disk.Get(k) != nil {
 		return k
 	}
 	return record.KeyWallTimer(due, d, ref)
@@ -130,14 +130,14 @@ func (c *Checker) WallKey(due int64, d record.Duty, ref record.TaskRef) []byte {
 
 // ScalarOfInput is payload.ScalarOfInput on the committed state.
 func (c *Checker) ScalarOfInput(j *job.Job, i uint32, pointer string) string {
-	text, _ := job.InputScalar(job.Source{InlineValues: j.InlineValues, R: c.M.Disk, ID: j.ID, Graph: j.Plan.Graph}, j.Ref(i), pointer, job.MaxPartitionInput)
+	text, _ := job.InputScalar(job.Source{InlineValues: j.InlineValues, R: c.Env.Disk, ID: j.ID, Graph: j.Plan.Graph}, j.Ref(i), pointer, job.MaxPartitionInput)
 	return text
 }
 
 // findDeferred finds the jobs that have a timer for deferred work (txn.Tx.DeferToNextEntry).
 func (c *Checker) findDeferred() {
-	for k := range c.M.Disk.ScanTag(record.TagTimer) {
-		if _, d, ref := record.ParseTimer(k); d == record.DutyBegin {
+	for k := range c.Env.Disk.ScanTag(record.TagTimer) {
+		if _, d, ref := record.ParseTimer(k); d == record.TimerDeferredSteps {
 			c.optionalTimers[string(k)] = true
 			c.deferred[ref.Job] = true
 		}
@@ -146,7 +146,7 @@ func (c *Checker) findDeferred() {
 
 // checkLeases compares the stored leases with those in memory and with the STARTED tasks.
 func (c *Checker) checkLeases() {
-	m := c.M
+	m := c.Env
 	count := 0
 	for k, b := range m.Disk.ScanTag(record.TagLease) {
 		id, f := record.ParseLease(k)
@@ -160,7 +160,7 @@ func (c *Checker) checkLeases() {
 			continue
 		}
 		if l.LimitMS > 0 && !l.Revoked {
-			c.Timers[string(record.KeyTimer(l.LimitMS, record.DutyAttempt, l.Ref))] = true
+			c.Timers[string(record.KeyTimer(l.LimitMS, record.TimerAttemptTimeout, l.Ref))] = true
 		}
 		if !l.Revoked {
 			if !c.leases[l.Ref.String()+f.String()] {
@@ -176,7 +176,7 @@ func (c *Checker) checkLeases() {
 
 // checkRegistry checks the task counters of queues and task kinds.
 func (c *Checker) checkRegistry() {
-	for _, q := range c.M.Names.Queues[1:] {
+	for _, q := range c.Env.Names.Queues[1:] {
 		if q.Pending != c.pending[q.ID] || q.Started != c.started[q.ID] {
 			c.Bad("queue %s has %d pending and %d leased tasks and says %d and %d", q.Name, c.pending[q.ID], c.started[q.ID], q.Pending, q.Started)
 		}
@@ -184,7 +184,7 @@ func (c *Checker) checkRegistry() {
 			c.Bad("in queue %s wait %d tasks that begin when they are granted, and it says %d", q.Name, c.noPrefetch[q.ID], q.NoPrefetchCount())
 		}
 	}
-	for _, k := range c.M.Names.Kinds[1:] {
+	for _, k := range c.Env.Names.Kinds[1:] {
 		if k.LiveSteps != c.liveSteps[k.ID] {
 			c.Bad("task %s is in %d unfinished steps and says %d", k.Name, c.liveSteps[k.ID], k.LiveSteps)
 		}
@@ -192,7 +192,7 @@ func (c *Checker) checkRegistry() {
 }
 
 func (c *Checker) checkGraphRefs() {
-	for k, b := range c.M.Disk.ScanTag(record.TagRefs) {
+	for k, b := range c.Env.Disk.ScanTag(record.TagRefs) {
 		d := record.NewDecoder("graph references", b)
 		h := record.GraphHash(k[1:])
 		if n := d.Uint(); n != c.Refs[h] {
@@ -207,11 +207,11 @@ func (c *Checker) checkGraphRefs() {
 
 // checkIdempotencyKeys checks that every idempotency key has either a timer or an unfinished job.
 func (c *Checker) checkIdempotencyKeys() {
-	for key, b := range c.M.Disk.ScanTag(record.TagUserKey) {
+	for key, b := range c.Env.Disk.ScanTag(record.TagUserKey) {
 		k := submit.DecodeKey(b)
 		if k.UntilMS != 0 {
-			c.Timers[string(record.KeyTimer(k.UntilMS, record.DutyUserKey, record.TaskRef{Job: record.JobID(key[1:])}))] = true
-		} else if _, s, err := c.M.Disk.JobHead(k.Job); err != nil || s.Ended() {
+			c.Timers[string(record.KeyTimer(k.UntilMS, record.TimerIdempotencyKey, record.TaskRef{Job: record.JobID(key[1:])}))] = true
+		} else if _, s, err := c.Env.Disk.JobHead(k.Job); err != nil || s.Ended() {
 			c.Bad("idempotency key %x is over and its job %s does not run", key[1:], k.Job)
 		}
 	}
@@ -221,7 +221,7 @@ func (c *Checker) checkIdempotencyKeys() {
 // left work for the next entry. A worker's prefetch allowance counts as free only in queues without
 // limited tasks and without tasks that must not be prefetched.
 func (c *Checker) checkWorkConserving() {
-	if !c.M.HasWorkLeft() {
-		c.M.CheckFreeSlots(c.M.Disk, func(queue uint32) bool { return c.noPrefetch[queue] == 0 && !c.limited[queue] }, c.Bad)
+	if !c.Env.HasWorkLeft() {
+		c.Env.CheckFreeSlots(c.Env.Disk, func(queue uint32) bool { return c.noPrefetch[queue] == 0 && !c.limited[queue] }, c.Bad)
 	}
 }

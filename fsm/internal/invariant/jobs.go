@@ -13,7 +13,7 @@ import (
 // checkJobRecords checks a job's records against each other, and collects the keys and counts that
 // they imply. An unfinished job must be able to make progress, or be paused or held back.
 func (c *Checker) checkJobRecords(j *job.Job) {
-	m := c.M
+	m := c.Env
 	p := m.PlanOf(m.Disk, j.Graph, j.Namespace)
 	g := p.Graph
 	j.Plan, j.PinID = p, txn.PinIDOf(&m.Names, j)
@@ -24,14 +24,14 @@ func (c *Checker) checkJobRecords(j *job.Job) {
 	// startDue means that the start timer is due, and the budget has left it to the next entry.
 	startDue := false
 	if j.State.Ended() {
-		c.Timers[string(record.KeyTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID}))] = true
+		c.Timers[string(record.KeyTimer(j.PurgeMS, record.TimerPurgeJob, record.TaskRef{Job: j.ID}))] = true
 	} else {
 		job.EachKind(g, func(name, _ string) { c.liveSteps[m.Names.KindIDs[[2]string{j.Namespace, name}]]++ })
 		if at := (record.TaskRef{Job: j.ID}); j.ByWall {
-			c.Timers[string(c.WallKey(j.NotBefore, record.DutyStart, at))] = true
+			c.Timers[string(c.WallKey(j.NotBefore, record.TimerStartJob, at))] = true
 		} else if j.NotBefore > m.State.NowMS {
-			c.Timers[string(record.KeyTimer(j.NotBefore, record.DutyStart, at))] = true
-		} else if k := record.KeyTimer(j.NotBefore, record.DutyStart, at); m.Disk.Get(k) != nil {
+			c.Timers[string(record.KeyTimer(j.NotBefore, record.TimerStartJob, at))] = true
+		} else if k := record.KeyTimer(j.NotBefore, record.TimerStartJob, at); m.Disk.Get(k) != nil {
 			c.optionalTimers[string(k)], startDue = true, true
 		}
 	}
@@ -87,15 +87,15 @@ func (c *Checker) checkTimeouts(j *job.Job) {
 		return
 	}
 	if j.DeadlineMS > 0 {
-		c.Timers[string(record.KeyTimer(j.DeadlineMS, record.DutyJobLimit, at))] = true
+		c.Timers[string(record.KeyTimer(j.DeadlineMS, record.TimerJobTimeout, at))] = true
 	}
 	by, byWall := j.StartBy()
-	now, key := c.M.State.NowMS, record.KeyTimer(by, record.DutyStartBy, at)
+	now, key := c.Env.State.NowMS, record.KeyTimer(by, record.TimerStartDeadline, at)
 	if byWall {
-		now, key = c.M.State.Wall(), c.WallKey(by, record.DutyStartBy, at)
+		now, key = c.Env.State.Wall(), c.WallKey(by, record.TimerStartDeadline, at)
 	}
 	switch {
-	case by > now && (!byWall || c.M.State.Version < meta.VersionTwoClocks):
+	case by > now && (!byWall || c.Env.State.Version < meta.VersionTwoClocks):
 		c.Timers[string(key)] = true
 	// The timer may be overdue because of txn.MaxTimersPerEntry, or may have fired before the wall
 	// clock was set back.
@@ -120,21 +120,21 @@ func (c *Checker) checkTask(j *job.Job, sp *job.StepPlan, ref record.TaskRef, tk
 		c.pending[sp.Queue]++
 		c.checkQueueTimeout(sp, ref, tk)
 	case record.TaskRetry:
-		c.Timers[string(record.KeyTimer(tk.Due, record.DutyTask, ref))] = true
-		if limit := max(job.MaxAttempts(c.M.Disk, ref, sp.Step), uint32(tk.RaisedLimit)); tk.Attempts >= limit {
+		c.Timers[string(record.KeyTimer(tk.Due, record.TimerBackoff, ref))] = true
+		if limit := max(job.MaxAttempts(c.Env.Disk, ref, sp.Step), uint32(tk.RaisedLimit)); tk.Attempts >= limit {
 			c.Bad("task %s is in RETRY with %d of %d attempts (law 6)", ref, tk.Attempts, limit)
 		}
 	case record.TaskWaiting:
 		if tk.Due > 0 {
-			c.Timers[string(record.KeyTimer(tk.Due, record.DutyLate, ref))] = true
+			c.Timers[string(record.KeyTimer(tk.Due, record.TimerSignalTimeout, ref))] = true
 		}
 	case record.TaskStarted:
-		if l := c.M.LeaseAt(tk.Session, tk.Fence, ref); l == nil || l.Revoked {
+		if l := c.Env.LeaseAt(tk.Session, tk.Fence, ref); l == nil || l.Revoked {
 			c.Bad("task %s is STARTED without a lease %s of session %d", ref, tk.Fence, tk.Session)
 		}
 		c.leases[ref.String()+tk.Fence.String()] = true
 		if h := tk.Speculative; h.Session > 0 {
-			if l := c.M.LeaseAt(h.Session, h.Fence, ref); l == nil || l.Revoked || h.Fence == tk.Fence {
+			if l := c.Env.LeaseAt(h.Session, h.Fence, ref); l == nil || l.Revoked || h.Fence == tk.Fence {
 				c.Bad("task %s has a copy without a lease %s of session %d", ref, h.Fence, h.Session)
 			}
 			c.leases[ref.String()+h.Fence.String()] = true
@@ -151,20 +151,20 @@ func (c *Checker) checkTask(j *job.Job, sp *job.StepPlan, ref record.TaskRef, tk
 // checkGroup checks the counters and tasks of a map or fold, and reports whether it can make
 // progress.
 func (c *Checker) checkGroup(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s *job.Step) (progresses bool) {
-	b := c.M.Disk.Get(record.KeyGroup(j.ID, ref.Step))
+	b := c.Env.Disk.Get(record.KeyGroup(j.ID, ref.Step))
 	if b == nil {
 		return false
 	}
 	g := job.DecodeGroup(b)
 	if g.SpeculateAtMS > 0 {
-		c.Timers[string(record.KeyTimer(g.SpeculateAtMS, record.DutyCopies, ref))] = true
+		c.Timers[string(record.KeyTimer(g.SpeculateAtMS, record.TimerSpeculation, ref))] = true
 	}
 	var live, held, retry uint32
 	var dead uint64
 	prefix := job.KeyStepPart(j.ID, record.PartTask, ref.Step)
-	c.M.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
+	c.Env.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
 		r, tk := record.ParseTaskPart(k), job.DecodeTask(append([]byte(nil), b...))
-		if j.ResultOf(c.M.Disk, r) != nil {
+		if j.ResultOf(c.Env.Disk, r) != nil {
 			c.Bad("task %s is done and has a record", r)
 		}
 		switch tk.State {
@@ -212,7 +212,7 @@ func (c *Checker) checkAttempts(ref record.TaskRef, tk *job.Task) {
 			want++
 		}
 	}
-	c.M.Disk.Scan(record.KeyAttempts(ref), record.PrefixEnd(record.KeyAttempts(ref)), func(k, _ []byte) bool {
+	c.Env.Disk.Scan(record.KeyAttempts(ref), record.PrefixEnd(record.KeyAttempts(ref)), func(k, _ []byte) bool {
 		if _, n := record.ParseAttempt(k); n != job.StepErrorNumber {
 			if !job.AttemptKept(n, tk.Tries) {
 				c.Bad("attempt %d of task %s is kept, of %d", n, ref, tk.Tries)
@@ -233,7 +233,7 @@ func (c *Checker) checkQueueTimeout(sp *job.StepPlan, ref record.TaskRef, tk *jo
 		c.Bad("task %s is PENDING, its wait limited: %v, until %d", ref, limited, tk.Due)
 	}
 	if tk.Due > 0 {
-		c.Timers[string(record.KeyTimer(tk.Due, record.DutyQueueWait, ref))] = true
+		c.Timers[string(record.KeyTimer(tk.Due, record.TimerQueueTimeout, ref))] = true
 	}
 }
 
@@ -250,10 +250,10 @@ func (c *Checker) expectRunnable(j *job.Job, sp *job.StepPlan, kind uint32, ref 
 	if j.MustStartAtGrant(sp) {
 		c.noPrefetch[sp.Queue]++
 	}
-	if c.M.HasLimits(sp.Queue, kind) {
+	if c.Env.HasLimits(sp.Queue, kind) {
 		c.limited[sp.Queue] = true
 	}
-	if p := c.M.PartitionByID(part); part != 0 && (p == nil || p.Queue != sp.Queue) {
+	if p := c.Env.PartitionByID(part); part != 0 && (p == nil || p.Queue != sp.Queue) {
 		c.Bad("task %s waits in partition %d of queue %d, which is not there", ref, part, sp.Queue)
 	}
 }
@@ -268,7 +268,7 @@ type checkpointCount struct {
 // those.
 func (c *Checker) checkCheckpoints(j *job.Job) {
 	prefix := record.KeyData(j.ID, record.PartSaved)
-	c.M.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
+	c.Env.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
 		ref := record.ParseTaskPart(k)
 		want, ok := c.checkpoints[ref]
 		slot := record.BigEndian.Uint32(k[30:])

@@ -94,7 +94,7 @@ func DecodeAttempt(b []byte) *Attempt {
 	a := &Attempt{Why: AttemptEnd(d.Byte()), Fence: d.Fence(), Run: decodeRun(d)}
 	if d.Bool() {
 		a.Err = &fsmpb.Error{Type: d.Str(), Message: d.Str(), Stack: d.Str()}
-		if len(d.B) > 0 {
+		if len(d.Rest) > 0 {
 			a.Err.Details, a.Err.Cause = d.Str(), d.Str()
 		}
 	}

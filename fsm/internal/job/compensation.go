@@ -127,7 +127,7 @@ func DecodeCompensation(b []byte) *Compensation {
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
 		u.Times = append(u.Times, CompensationCount{Step: d.U32(), Times: d.U32()})
 	}
-	u.Marked = len(d.B) > 0 && !d.Bad
+	u.Marked = len(d.Rest) > 0 && !d.Bad
 	if u.Marked {
 		for _, flag := range u.flags() {
 			*flag = d.Bool()
@@ -135,12 +135,12 @@ func DecodeCompensation(b []byte) *Compensation {
 		u.Count = d.U32()
 		copy(u.Waiter.Job[:], d.Raw(len(u.Waiter.Job)))
 		u.Waiter.Step = d.U32()
-		u.UncertainOnly = len(d.B) > 0 && d.Bool()
+		u.UncertainOnly = len(d.Rest) > 0 && d.Bool()
 	}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		u.PartlyReverted = d.U32()
 	}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		u.Next = &CompensationPage{Step: d.U32(), Entry: d.Uint(), Scope: d.Uints()}
 	}
 	d.End()

@@ -29,7 +29,7 @@ func ReadRunInfo(r Reader, id record.JobID) (run RunInfo) {
 	if b := r.Get(record.KeyData(id, record.PartRun)); b != nil {
 		d := record.NewDecoder("run", b)
 		run = RunInfo{Number: d.Uint(), SinceMS: d.Int(), Round: d.U32()}
-		if len(d.B) > 0 {
+		if len(d.Rest) > 0 {
 			copy(run.FirstInput[:], d.Raw(len(run.FirstInput)))
 		}
 		d.End()

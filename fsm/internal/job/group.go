@@ -126,13 +126,13 @@ func DecodeGroup(b []byte) *Group {
 	g.Part = d.Uint()
 	g.Discarded = d.Uint()
 	g.ItemRetries.decode(d)
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		g.SpeculateAtMS, g.SuccessMS = d.Int(), d.Uint()
 	}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		g.Parallel, g.ToleratePlusOne = d.U32(), d.Uint()
 	}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		g.Fatal, g.Skipped = d.Uint(), d.Bool()
 	}
 	d.End()
@@ -156,7 +156,7 @@ func (a *ItemRetries) encode(e *record.Encoder, follows bool) {
 }
 
 func (a *ItemRetries) decode(d *record.Decoder) {
-	if len(d.B) == 0 {
+	if len(d.Rest) == 0 {
 		return
 	}
 	a.Left, a.From = d.Uint(), d.Uint()

@@ -42,7 +42,7 @@ func (c *InlineValues) encode(e *record.Encoder) {
 }
 
 func (c *InlineValues) decode(d *record.Decoder) {
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		c.Input, c.Result = d.Some(), d.Some()
 	}
 }

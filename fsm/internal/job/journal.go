@@ -292,7 +292,7 @@ func DecodeJournal(b []byte) *Journal {
 	if flags&journalQueue != 0 {
 		h.Queued, h.QueuedBytes, h.CutCalls, h.Leftover = d.Uints(), d.Uint(), d.Uint(), d.Uint()
 	}
-	for len(d.B) > 0 && !d.Bad {
+	for len(d.Rest) > 0 && !d.Bad {
 		switch d.Byte() {
 		case sectionBegun:
 			h.Begun = &StepID{Name: d.Str(), Occurrence: d.Uint()}

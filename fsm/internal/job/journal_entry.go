@@ -270,15 +270,15 @@ func DecodeEntry(b []byte) *Entry {
 		copy(x.Question[:], d.Raw(len(x.Question)))
 		x.TakenBy = d.Uint()
 	}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		x.TookMS = d.Int()
 		x.decodeFlags(d)
 		x.Undoable = x.Undoable && !x.Copied
 	}
-	if len(d.B) > 0 && !d.Bad && x.Kind != EntryCall {
+	if len(d.Rest) > 0 && !d.Bad && x.Kind != EntryCall {
 		x.Direct = d.Bool()
 	}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		x.Queued = &QueuedCall{Graph: d.Bytes(), Input: decodeValue(d), Options: d.Bytes(), Scope: d.Strs()}
 	}
 	d.Bad = d.Bad || x.Kind < EntryStep || x.Kind > EntryQuestion

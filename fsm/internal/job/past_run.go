@@ -42,7 +42,7 @@ func EncodePastRun(attempts []PastAttempt) []byte {
 
 func DecodePastRun(b []byte) (attempts []PastAttempt) {
 	d := record.NewDecoder("past run", b)
-	for len(d.B) > 0 && !d.Bad {
+	for len(d.Rest) > 0 && !d.Bad {
 		a := PastAttempt{Step: d.U32(), Shard: d.Uint(), Try: d.U32()}
 		if encoded := d.Bytes(); !d.Bad {
 			a.Attempt = *DecodeAttempt(encoded)

@@ -22,14 +22,14 @@ var ErrNotFound = errors.New("fsm: not found")
 // Committed is a Reader of what Pebble has committed, either currently or in a snapshot. It does
 // not see the write buffer.
 type Committed struct {
-	R store.Reader
+	Store store.Reader
 
 	Values *ValueCache // nil: Get copies every record
 	Work   *meter.Work // nil: nothing is counted
 }
 
 func (d Committed) Get(key []byte) []byte {
-	v, closer := d.R.Borrow(key)
+	v, closer := d.Store.Borrow(key)
 	if closer == nil {
 		return nil
 	}
@@ -62,7 +62,7 @@ func MustExist(v, key []byte) []byte {
 // Scan calls f for every key in [low, high), in order, until f returns false. Key and value are
 // valid only during the call.
 func (d Committed) Scan(low, high []byte, f func(key, val []byte) bool) {
-	if skipped := d.R.Scan(low, high, f); d.Work != nil {
+	if skipped := d.Store.Scan(low, high, f); d.Work != nil {
 		d.Work.Skipped += skipped
 	}
 }
@@ -83,7 +83,7 @@ func (d Committed) ScanTag(tag byte) iter.Seq2[[]byte, []byte] {
 }
 
 // Iter iterates over the keys in [low, high). The caller closes it.
-func (d Committed) Iter(low, high []byte) store.Iterator { return d.R.Iter(low, high) }
+func (d Committed) Iter(low, high []byte) store.Iterator { return d.Store.Iter(low, high) }
 
 // JobHead decodes only the namespace and the state of a job, or returns ErrNotFound.
 func (k Committed) JobHead(id record.JobID) (namespace string, s record.JobState, err error) {

@@ -101,7 +101,7 @@ func DecodeTask(b []byte) *Task {
 	d := record.NewDecoder("task", b)
 	t := new(Task)
 	t.decode(d)
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		t.Speculative = AttemptOwner{d.Uint(), d.Fence()}
 	}
 	d.End()
@@ -197,7 +197,7 @@ func (s Checkpoint) Encode() []byte {
 func DecodeCheckpoint(b []byte) Checkpoint {
 	d := record.NewDecoder("checkpoint", b)
 	s := Checkpoint{Fence: d.Fence(), Seq: d.Uint(), Name: d.Str(), Data: d.Bytes()}
-	if len(d.B) > 0 && !d.Bad {
+	if len(d.Rest) > 0 && !d.Bad {
 		s.Owner = d.Uint()
 	}
 	d.End()

@@ -37,9 +37,9 @@ func (j *Job) Delayed(i uint32) bool {
 // DelayKey returns the key of a delayed step's timer.
 func (j *Job) DelayKey(i uint32) []byte {
 	if j.Plan.Steps[i].Step.Until != nil {
-		return record.KeyWallTimer(j.Steps[i].Due, record.DutyStep, j.Ref(i))
+		return record.KeyWallTimer(j.Steps[i].Due, record.TimerStepDelay, j.Ref(i))
 	}
-	return record.KeyTimer(j.Steps[i].Due, record.DutyStep, j.Ref(i))
+	return record.KeyTimer(j.Steps[i].Due, record.TimerStepDelay, j.Ref(i))
 }
 
 // The state machine enforces four timeouts, each with a timer: the duration of an attempt, a task's

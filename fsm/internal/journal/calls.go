@@ -62,7 +62,7 @@ func (f function) decodeGraph(encoded []byte, ofWorker []string) ([]byte, *dag.G
 	if err != nil {
 		return nil, nil, err
 	}
-	g, err := f.t.Graph(f.t.M.GraphHash(encoded), encoded)
+	g, err := f.t.Graph(f.t.Env.GraphHash(encoded), encoded)
 	if err != nil {
 		return nil, nil, fmt.Errorf("the graph cannot be used: %w", f.t.StoredGraphError(encoded, err))
 	}
@@ -185,7 +185,7 @@ func (f function) finishCall(n uint64, e *job.Entry, v job.Value, failure *fsmpb
 		children.WriteOffCall(f.t, f.link(n), failure)
 	}
 	if len(h.Queued) > 0 {
-		f.t.SetTimerSoon(record.DutyMany, f.ref)
+		f.t.SetTimerSoon(record.TimerChildJobs, f.ref)
 	}
 	f.advance(h)
 }

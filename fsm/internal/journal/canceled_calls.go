@@ -35,9 +35,9 @@ func (f function) compensateCall(n uint64) {
 		f.save(h)
 		return
 	}
-	f.t.TallyOut(f.j)
+	f.t.RemoveUsage(f.j)
 	f.dropOutcome(h, e)
-	f.t.TallyIn(f.j)
+	f.t.AddUsage(f.j)
 	f.j.Dirty = true
 	e.HandledBy = h.Count
 	h.ID = f.t.Index // a worker that has the function in memory would keep the result

@@ -14,7 +14,7 @@ import (
 func CheckJob(c *kernel.Checker, j *job.Job) {
 	for _, i := range j.Plan.Graph.FunctionSteps() {
 		ref := j.Ref(uint32(i))
-		h := job.ReadJournal(c.M.Stored(), ref)
+		h := job.ReadJournal(c.Machine.Stored(), ref)
 		tk := &j.Steps[i].Task
 		checkEntries(c, ref, h, !tk.State.Ended() && !h.Stopped)
 		checkReceipts(c, ref, h)
@@ -39,7 +39,7 @@ func CheckJob(c *kernel.Checker, j *job.Job) {
 
 func checkEntries(c *kernel.Checker, ref record.TaskRef, h *job.Journal, live bool) {
 	var got job.Journal
-	disk := c.M.Stored()
+	disk := c.Machine.Stored()
 	disk.Scan(job.KeyEntry(ref, 0), job.KeyReceipts(ref), func(k, v []byte) bool {
 		got.Count++
 		if !bytes.Equal(k, job.KeyEntry(ref, got.Count)) {
@@ -73,7 +73,7 @@ func checkEntries(c *kernel.Checker, ref record.TaskRef, h *job.Journal, live bo
 
 func checkReceipts(c *kernel.Checker, ref record.TaskRef, h *job.Journal) {
 	var count, size uint64
-	c.M.Stored().Scan(job.KeyReceipts(ref), record.PrefixEnd(job.KeyJournal(ref)), func(_, v []byte) bool {
+	c.Machine.Stored().Scan(job.KeyReceipts(ref), record.PrefixEnd(job.KeyJournal(ref)), func(_, v []byte) bool {
 		count++
 		size += job.DecodeEntry(v).Size()
 		return true
@@ -85,7 +85,7 @@ func checkReceipts(c *kernel.Checker, ref record.TaskRef, h *job.Journal) {
 
 // checkRunning checks that the child job of a running call will still report its end.
 func checkRunning(c *kernel.Checker, ref record.TaskRef, e *job.Entry) {
-	if child := job.ReadJob(c.M.Stored(), e.Child); child == nil || (child.State.Ended() && !job.Unsettled(c.M.Stored(), child.ID)) {
+	if child := job.ReadJob(c.Machine.Stored(), e.Child); child == nil || (child.State.Ended() && !job.Unsettled(c.Machine.Stored(), child.ID)) {
 		c.Bad("function %s still waits for its child job %s, which has ended", ref, e.Child)
 	}
 }
@@ -97,7 +97,7 @@ func checkWait(c *kernel.Checker, ref record.TaskRef, h *job.Journal, tk *job.Ta
 	}
 	open := false
 	for _, n := range h.Awaited {
-		if e := job.ReadEntry(c.M.Stored(), ref, n); !e.Finished() {
+		if e := job.ReadEntry(c.Machine.Stored(), ref, n); !e.Finished() {
 			open = true
 			if e.DueMS > 0 && (tk.Due == 0 || tk.Due > e.DueMS) {
 				c.Bad("entry %d of function %s is due at %d, and its timer at %d", n, ref, e.DueMS, tk.Due)
@@ -111,10 +111,10 @@ func checkWait(c *kernel.Checker, ref record.TaskRef, h *job.Journal, tk *job.Ta
 
 // aboutToAdvance reports whether a timer for the next entry will call Advance.
 func aboutToAdvance(c *kernel.Checker, ref record.TaskRef) (yes bool) {
-	now := c.Checker.M.State.NowMS
-	c.M.Stored().Scan([]byte{record.TagTimer}, record.KeyTimer(now+2, 0, record.TaskRef{}), func(k, _ []byte) bool {
+	now := c.Checker.Env.State.NowMS
+	c.Machine.Stored().Scan([]byte{record.TagTimer}, record.KeyTimer(now+2, 0, record.TaskRef{}), func(k, _ []byte) bool {
 		_, kind, at := record.ParseTimer(k)
-		yes = kind == record.DutyMany && at == ref
+		yes = kind == record.TimerChildJobs && at == ref
 		return !yes
 	})
 	return yes
@@ -122,9 +122,9 @@ func aboutToAdvance(c *kernel.Checker, ref record.TaskRef) (yes bool) {
 
 // CheckOffers checks that the listed functions know that they are listed.
 func CheckOffers(c *kernel.Checker) {
-	for k := range c.M.Stored().ScanTag(record.TagOffer) {
+	for k := range c.Machine.Stored().ScanTag(record.TagOffer) {
 		list, _, ref := job.ParseOffer(k)
-		if h := job.ReadJournal(c.M.Stored(), ref); (list == job.OfferHeld && h.Hold == nil) || (list == job.OfferUnexpected && !h.Unexpected) {
+		if h := job.ReadJournal(c.Machine.Stored(), ref); (list == job.OfferHeld && h.Hold == nil) || (list == job.OfferUnexpected && !h.Unexpected) {
 			c.Bad("function %s is in the list %c, and its header says %+v", ref, list, *h)
 		}
 	}

@@ -44,10 +44,10 @@ func retryFromV7(t *txn.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
 	a := manage.RetryJob(t, c)
 	if a.Refusal == nil && keep < h.Count {
 		h = f.header()
-		t.TallyOut(j)
+		t.RemoveUsage(j)
 		f.truncate(h, keep, true)
 		f.reopen(h)
-		t.TallyIn(j)
+		t.AddUsage(j)
 		payload.DropCheckpoints(t, f.ref, f.task())
 	}
 	return a

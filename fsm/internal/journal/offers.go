@@ -102,13 +102,13 @@ func (f function) offerUnexpected(h *job.Journal) (due int64) {
 // OpenSession is worker.OpenSession, and also offers the listed functions to the new worker.
 func OpenSession(t *txn.Tx, c *fsmpb.OpenSession) txn.Answer {
 	a := worker.OpenSession(t, c)
-	startPasses(t, t.M.Session(a.Session), job.OfferHeld)
+	startPasses(t, t.Env.Session(a.Session), job.OfferHeld)
 	return a
 }
 
 // CloseSession is worker.CloseSession, after which another worker may be the newest.
 func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
-	startPasses(t, t.M.Session(c.Session), job.OfferUnexpected)
+	startPasses(t, t.Env.Session(c.Session), job.OfferUnexpected)
 	return worker.CloseSession(t, c)
 }
 
@@ -133,12 +133,12 @@ func startPasses(t *txn.Tx, s *dispatch.Session, from byte) {
 }
 
 func continuePass(t *txn.Tx, due int64, at record.TaskRef) {
-	if t.Get(record.KeyTimer(due, record.DutyOffer, at)) == nil {
-		t.SetTimer(due, record.DutyOffer, at)
+	if t.Get(record.KeyTimer(due, record.TimerOfferFunctions, at)) == nil {
+		t.SetTimer(due, record.TimerOfferFunctions, at)
 	}
 }
 
-// FireOffers continues a pass over a list; record.DutyOffer describes its position.
+// FireOffers continues a pass over a list; record.TimerOfferFunctions describes its position.
 func FireOffers(t *txn.Tx, at record.TaskRef) {
 	list := byte(at.Shard)
 	prefix := job.KeyOffers(list, at.Step)
@@ -153,9 +153,9 @@ func FireOffers(t *txn.Tx, at record.TaskRef) {
 		case j == nil || j.State.Ended(): // a quarantine may have left it behind
 			t.Del(job.KeyOffer(list, at.Step, ref))
 		case list == job.OfferUnexpected:
-			t.SetTimerSoon(record.DutyMany, ref)
+			t.SetTimerSoon(record.TimerChildJobs, ref)
 		case j.Steps[ref.Step].State == record.TaskRetry && function{t, j, ref}.aimAtNewWorker():
-			t.ClearTimer(j.Steps[ref.Step].Due, record.DutyTask, ref)
+			t.ClearTimer(j.Steps[ref.Step].Due, record.TimerBackoff, ref)
 			lease.FireRetry(t, ref)
 		}
 		at.Job = ref.Job
@@ -175,7 +175,7 @@ func (f function) aimAtNewWorker() bool {
 	if h.Hold == nil || !h.Hold.InStep {
 		return true
 	}
-	newest := f.t.M.Session(f.newestWorker())
+	newest := f.t.Env.Session(f.newestWorker())
 	if newest == nil || !h.Hold.IsNew(newest.ID, newest.OpenedMS) {
 		return false
 	}
@@ -187,7 +187,7 @@ func (f function) aimAtNewWorker() bool {
 // newestWorker returns the latest live session that could run the function, or 0.
 func (f function) newestWorker() uint64 {
 	sp := &f.j.Plan.Steps[f.ref.Step]
-	newest, examined := f.t.M.NewestWorker(sp.Queue, sp.Kind, f.j.Opts.GetVersion())
+	newest, examined := f.t.Env.NewestWorker(sp.Queue, sp.Kind, f.j.Opts.GetVersion())
 	f.t.Spend(examined / sessionsPerCost)
 	return newest
 }

@@ -61,7 +61,7 @@ func (f function) promote(h *job.Journal) *refusal.Refusal {
 		t.SpendSteps(g.j)
 		t.Refer(hash, g.encoded)
 		t.Unrefer(g.j.Graph)
-		g.j.Graph, g.j.Plan, g.j.Dirty = hash, t.M.PlanOf(t, hash, g.j.Namespace), true
+		g.j.Graph, g.j.Plan, g.j.Dirty = hash, t.Env.PlanOf(t, hash, g.j.Namespace), true
 	}
 	return nil
 }

@@ -71,7 +71,7 @@ func (f function) startQueued() {
 		f.startCall(h, c)
 		f.dropBlob(c.Input)
 		if f.t.Spent() {
-			f.t.SetTimerSoon(record.DutyMany, f.ref)
+			f.t.SetTimerSoon(record.TimerChildJobs, f.ref)
 			return
 		}
 	}
@@ -79,9 +79,9 @@ func (f function) startQueued() {
 
 func (f function) lookAgainLater() {
 	if f.t.DiskPaused() {
-		f.t.HoldTimer(record.DutyMany, f.ref)
-	} else if due := (f.t.Now/quotaPollMS + 1) * quotaPollMS; f.t.Get(record.KeyTimer(due, record.DutyMany, f.ref)) == nil {
-		f.t.SetTimer(due, record.DutyMany, f.ref)
+		f.t.HoldTimer(record.TimerChildJobs, f.ref)
+	} else if due := (f.t.Now/quotaPollMS + 1) * quotaPollMS; f.t.Get(record.KeyTimer(due, record.TimerChildJobs, f.ref)) == nil {
+		f.t.SetTimer(due, record.TimerChildJobs, f.ref)
 	}
 }
 

@@ -99,9 +99,9 @@ func (f function) settleMessage(h *job.Journal, e *job.Entry) {
 	if !message.MayBeMessage() {
 		return
 	}
-	f.t.TallyOut(f.j)
+	f.t.RemoveUsage(f.j)
 	kept := f.takeReceipt(h, job.KeyReceipt(f.ref, e.Kind, message.ReceiptName()))
-	f.t.TallyIn(f.j)
+	f.t.AddUsage(f.j)
 	m.Resend = m.Resend && m.Receipts > 0
 	if kept != nil && e.Kind == job.EntryReply && kept.Request == e.Request {
 		e.Value = kept.Value

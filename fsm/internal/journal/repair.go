@@ -116,9 +116,9 @@ func (f function) dropGaps(h *job.Journal) bool {
 			return false
 		}
 	}
-	f.t.TallyOut(f.j)
+	f.t.RemoveUsage(f.j)
 	f.truncate(h, h.Visible(), true)
-	f.t.TallyIn(f.j)
+	f.t.AddUsage(f.j)
 	f.save(h)
 	return true
 }

@@ -22,9 +22,9 @@ import (
 func (f function) continueAsNew(input job.Value) {
 	f.stop()
 	h := f.header()
-	f.t.TallyOut(f.j)
+	f.t.RemoveUsage(f.j)
 	f.truncate(h, 0, false)
-	f.t.TallyIn(f.j)
+	f.t.AddUsage(f.j)
 	signals.FunctionContinued(f.t, f.j)
 	stream.RunEnded(f.t, f.j)
 	*h = job.Journal{ID: f.t.Index, Run: h.Run + 1, Strict: h.Strict}
@@ -73,7 +73,7 @@ func (f function) deleteLeftover(h *job.Journal, putBack bool, budget int) (cons
 	f.j.Dirty = true
 	for before := f.t.Cost; h.Leftover > 0; h.Leftover-- {
 		if f.t.Cost-before >= budget {
-			f.t.SetTimerSoon(record.DutyMany, f.ref)
+			f.t.SetTimerSoon(record.TimerChildJobs, f.ref)
 			break
 		}
 		n := h.Count + h.Leftover
@@ -102,9 +102,9 @@ func (f function) deleteLeftover(h *job.Journal, putBack bool, budget int) (cons
 }
 
 func (f function) continueCut(h *job.Journal) {
-	f.t.TallyOut(f.j)
+	f.t.RemoveUsage(f.j)
 	f.deleteLeftover(h, true, cutBudget())
-	f.t.TallyIn(f.j)
+	f.t.AddUsage(f.j)
 	f.save(h)
 }
 

@@ -81,7 +81,7 @@ func (f function) rewindUnfinished(h *job.Journal, cut manage.Cut) {
 		}
 	}
 	var reopened []uint64
-	f.t.TallyOut(f.j)
+	f.t.RemoveUsage(f.j)
 	f.cut(h, cut.Keep)
 	for n := uint64(1); n <= h.Count; n++ {
 		e := f.entry(n)
@@ -91,7 +91,7 @@ func (f function) rewindUnfinished(h *job.Journal, cut manage.Cut) {
 			reopened = append(reopened, n)
 		}
 	}
-	f.t.TallyIn(f.j)
+	f.t.AddUsage(f.j)
 	slices.Sort(h.Running)
 	h.ID = f.t.Index
 	h.AwaitsRoom = false
@@ -110,7 +110,7 @@ func (f function) restart() {
 	tk := f.task()
 	tk.Attempts = 0
 	if tk.State == record.TaskRetry {
-		f.t.ClearTimer(tk.Due, record.DutyTask, f.ref)
+		f.t.ClearTimer(tk.Due, record.TimerBackoff, f.ref)
 		tk.FirstLeaseMS = 0
 		lease.FireRetry(f.t, f.ref)
 		return

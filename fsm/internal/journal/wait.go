@@ -104,7 +104,7 @@ func (f function) advance(h *job.Journal) {
 		lease.MakePending(f.t, f.j, f.ref, tk)
 	} else if due > 0 {
 		tk.Due = due
-		f.t.SetTimer(due, record.DutyLate, f.ref)
+		f.t.SetTimer(due, record.TimerSignalTimeout, f.ref)
 	}
 }
 

@@ -194,7 +194,7 @@ func (a attempt) progressed() {
 	tk, sp := a.task(), &a.j.Plan.Steps[a.ref.Step]
 	a.t.MeterRecovery(a.j, a.ref, tk)
 	tk.Attempts, tk.Crashes = 0, 0
-	a.t.M.NoteSuccess(a.session, a.lease.Queue, a.lease.Kind)
+	a.t.Env.NoteSuccess(a.session, a.lease.Queue, a.lease.Kind)
 	if tk.FirstLeaseMS != 0 {
 		tk.FirstLeaseMS = a.t.Now
 	}

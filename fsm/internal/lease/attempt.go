@@ -22,7 +22,7 @@ func DescribeAttempt(t *txn.Tx, tk *job.Task, s *dispatch.Session, l *dispatch.L
 // without limit, and would push the failures out of the history.
 func RecordAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, why job.AttemptEnd, e *fsmpb.Error) {
 	StoreAttempt(t, ref, tk, job.Attempt{Run: DescribeAttempt(t, tk, s, l), Fence: f, Why: why, Err: e})
-	j := t.M.Jobs[l.Ref.Job] // DescribeAttempt has loaded it
+	j := t.Env.Jobs[l.Ref.Job] // DescribeAttempt has loaded it
 	t.MeterEnd(j, ref, why, l.GrantedMS, 1)
 	if why.Interrupted() {
 		uncertain.Note(t, j, ref, uncertain.Unknown)
@@ -85,5 +85,5 @@ func LogRepeatedReleases(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task
 			return
 		}
 	}
-	t.M.Releases.Note(txn.ReleasedTask{Job: j.ID, Step: j.Plan.Steps[ref.Step].Step.Name, AtMS: t.Wall})
+	t.Env.Releases.Note(txn.ReleasedTask{Job: j.ID, Step: j.Plan.Steps[ref.Step].Step.Name, AtMS: t.Wall})
 }

@@ -11,10 +11,10 @@ import (
 // startAttemptTimeout stores the start time and timeouts of an attempt in its lease, and sets its
 // timer. The first attempt also starts the clock of the task's retry deadline.
 func startAttemptTimeout(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task, l *dispatch.Lease) {
-	l.GrantedMS, l.PulseMS = t.Now, sp.Opts.HeartbeatMS
+	l.GrantedMS, l.HeartbeatMS = t.Now, sp.Opts.HeartbeatMS
 	if ms := job.AttemptTimeoutMS(&sp.Opts); ms > 0 {
 		l.LimitMS = t.Now + ms
-		t.SetTimer(l.LimitMS, record.DutyAttempt, ref)
+		t.SetTimer(l.LimitMS, record.TimerAttemptTimeout, ref)
 	}
 	if sp.Retry.DeadlineMS > 0 && tk.FirstLeaseMS == 0 {
 		tk.FirstLeaseMS = t.Now
@@ -24,7 +24,7 @@ func startAttemptTimeout(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *jo
 // clearAttemptTimeout removes the timer of a lease that is being dropped or revoked.
 func clearAttemptTimeout(t *txn.Tx, l *dispatch.Lease) {
 	if l.LimitMS > 0 && !l.Revoked {
-		t.ClearTimer(l.LimitMS, record.DutyAttempt, l.Ref)
+		t.ClearTimer(l.LimitMS, record.TimerAttemptTimeout, l.Ref)
 	}
 }
 
@@ -32,7 +32,7 @@ func clearAttemptTimeout(t *txn.Tx, l *dispatch.Lease) {
 func PostponeAttemptTimeout(t *txn.Tx, s *dispatch.Session, f record.Fence, l *dispatch.Lease, due int64) {
 	clearAttemptTimeout(t, l)
 	l.LimitMS = due
-	t.SetTimer(due, record.DutyAttempt, l.Ref)
+	t.SetTimer(due, record.TimerAttemptTimeout, l.Ref)
 	t.SaveLease(s.ID, f, l)
 }
 
@@ -48,11 +48,11 @@ const (
 func startQueueTimeout(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
 	if tk.Suspicion.Level() == job.AwaitsTrial {
 		tk.Due = t.Now + TrialWaitMS
-		t.SetTimer(tk.Due, record.DutyQueueWait, ref)
+		t.SetTimer(tk.Due, record.TimerQueueTimeout, ref)
 	}
 	if sp.Opts.QueueWaitMS > 0 && sp.Plain() && tk.Fence == (record.Fence{}) {
 		tk.Due = t.Now + sp.Opts.QueueWaitMS
-		t.SetTimer(tk.Due, record.DutyQueueWait, ref)
+		t.SetTimer(tk.Due, record.TimerQueueTimeout, ref)
 	}
 	applyRetryDeadline(t, sp, ref, tk)
 }
@@ -60,7 +60,7 @@ func startQueueTimeout(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.
 // clearQueueTimeout removes the timer that startQueueTimeout has set. Precondition: tk is PENDING.
 func clearQueueTimeout(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	if tk.Due > 0 {
-		t.ClearTimer(tk.Due, record.DutyQueueWait, ref)
+		t.ClearTimer(tk.Due, record.TimerQueueTimeout, ref)
 		tk.Due = 0
 	}
 }
@@ -76,12 +76,12 @@ func applyRetryDeadline(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job
 	clearQueueTimeout(t, ref, tk)
 	tk.Due = due
 	if due > t.Now {
-		t.SetTimer(due, record.DutyQueueWait, ref)
+		t.SetTimer(due, record.TimerQueueTimeout, ref)
 		return
 	}
 	tk.Due = t.Now + 1
 	// The deadline has passed, so the timer must fire before this entry dispatches the task.
-	t.SetPromptTimer(record.DutyQueueWait, ref)
+	t.SetPromptTimer(record.TimerQueueTimeout, ref)
 }
 
 // RestartRetryClock is called when a worker releases an attempt. If that was the task's first
@@ -117,6 +117,6 @@ func RestoreQueueDeadlines(t *txn.Tx, j *job.Job, deadlines []queueDeadline) {
 		ref, tk := j.Ref(d.step), &j.Steps[d.step].Task
 		clearQueueTimeout(t, ref, tk)
 		tk.Due = d.due
-		t.SetTimer(d.due, record.DutyQueueWait, ref)
+		t.SetTimer(d.due, record.TimerQueueTimeout, ref)
 	}
 }

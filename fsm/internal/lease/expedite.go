@@ -21,7 +21,7 @@ func Expedite(t *txn.Tx, j *job.Job) uint32 {
 	}
 	var held []pause
 	note := func(ref record.TaskRef, part uint64) {
-		if kind := j.Plan.Steps[ref.Step].KindOf(ref); t.M.HasReportedPause(kind, part) {
+		if kind := j.Plan.Steps[ref.Step].KindOf(ref); t.Env.HasReportedPause(kind, part) {
 			held = append(held, pause{kind, part})
 		}
 	}
@@ -39,7 +39,7 @@ func Expedite(t *txn.Tx, j *job.Job) uint32 {
 	})
 	for _, p := range held {
 		t.Spend(txn.KeyCost)
-		t.M.LiftReportedPause(p.kind, p.part)
+		t.Env.LiftReportedPause(p.kind, p.part)
 	}
 	return uint32(len(held))
 }

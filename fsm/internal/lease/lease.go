@@ -19,16 +19,16 @@ func Create(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h job.Attem
 	sp := &j.Plan.Steps[ref.Step]
 	l := &dispatch.Lease{Ref: ref, Queue: sp.Queue, Kind: sp.KindOf(ref), Part: tk.Part}
 	startAttemptTimeout(t, sp, ref, tk, l)
-	t.M.AddLease(g, h.Fence, l, part)
+	t.Env.AddLease(g, h.Fence, l, part)
 	t.SaveLease(h.Session, h.Fence, l)
 	t.MeterStart(j, ref, tk.Tries, 1)
-	t.M.State.Grants++
+	t.Env.State.Grants++
 }
 
 // GrantOf builds the Grant by which the engine tells a worker about the task's current lease. The
 // caller adds the input.
 func GrantOf(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) txn.Grant {
-	sp, m := &j.Plan.Steps[ref.Step], t.M
+	sp, m := &j.Plan.Steps[ref.Step], t.Env
 	return txn.Grant{
 		Session: tk.Session, Fence: tk.Fence, Task: ref,
 		Kind: m.Names.Kinds[sp.KindOf(ref)].Name, Step: sp.Step.Name, Workflow: j.Plan.Graph.Name,
@@ -66,7 +66,7 @@ func DecrementLeased(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 // Revoke invalidates a lease and tells its worker to stop. The lease keeps its slot until Drop.
 func Revoke(t *txn.Tx, ref record.TaskRef, f record.Fence, s *dispatch.Session, l *dispatch.Lease, cause, reason string) {
 	clearAttemptTimeout(t, l)
-	t.M.RevokeLease(l, cause)
+	t.Env.RevokeLease(l, cause)
 	t.SaveLease(s.ID, f, l)
 	t.Result.Revokes = append(t.Result.Revokes, txn.Revoke{Session: s.ID, Fence: f, Task: ref, Cause: cause, Reason: reason})
 }
@@ -77,5 +77,5 @@ func Drop(t *txn.Tx, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
 	if l.Stored() {
 		t.Del(record.KeyLease(s.ID, f))
 	}
-	t.M.RemoveLease(s, f, l)
+	t.Env.RemoveLease(s, f, l)
 }

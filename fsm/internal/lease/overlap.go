@@ -10,7 +10,7 @@ import (
 
 // mayOverlap returns the value of txn.Grant.MayOverlap for a task of j.
 func mayOverlap(t *txn.Tx, j *job.Job, step, queue, kind uint32) bool {
-	if !t.Since(meta.VersionSilence) || t.M.ForbidsOverlap(queue, kind) {
+	if !t.Since(meta.VersionSilence) || t.Env.ForbidsOverlap(queue, kind) {
 		return false
 	}
 	last := t.Op.LastJob

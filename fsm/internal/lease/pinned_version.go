@@ -12,11 +12,11 @@ import (
 // version must not exceed dispatch.MaxPinnedVersions.
 func MayPin(t *txn.Tx, namespace, version string) *refusal.Refusal {
 	switch {
-	case version == "" || t.M.Names.PinID(namespace, version) > 0:
+	case version == "" || t.Env.Names.PinID(namespace, version) > 0:
 		return nil
 	case !refusal.ValidName(version):
 		return refusal.New(refusal.CodeInvalid, "the version of tasks has 1 to 255 bytes without control characters")
-	case t.M.Names.PinCount() >= dispatch.MaxPinnedVersions:
+	case t.Env.Names.PinCount() >= dispatch.MaxPinnedVersions:
 		return refusal.New(refusal.CodeTooLarge, t.StoredText(
 			"unfinished jobs are pinned to %d worker versions, the maximum: move the oldest to a newer version with `fanfold workflow roll`",
 			"unfinished jobs are bound to %d versions of their tasks, and at most to that many: let those of the oldest go on with a newer one "+
@@ -29,21 +29,21 @@ func MayPin(t *txn.Tx, namespace, version string) *refusal.Refusal {
 // which selects the lanes of its tasks.
 func Pin(t *txn.Tx, j *job.Job) {
 	version := j.Opts.GetVersion()
-	if version == "" || !t.Since(meta.VersionSteer) {
+	if version == "" || !t.Since(meta.VersionManageJobs) {
 		return
 	}
-	j.PinID = txn.PinIDOf(&t.M.Names, j)
+	j.PinID = txn.PinIDOf(&t.Env.Names, j)
 	if j.PinID == 0 {
-		j.PinID = t.M.AddPin(j.Namespace, version)
+		j.PinID = t.Env.AddPin(j.Namespace, version)
 	}
-	t.M.Pin(j.PinID)
+	t.Env.Pin(j.PinID)
 }
 
 // Unpin undoes Pin when a job ends or changes its version. Precondition: none of the job's tasks is
 // in a lane.
 func Unpin(t *txn.Tx, j *job.Job) {
 	if j.PinID != 0 {
-		t.M.Unpin(j.PinID)
+		t.Env.Unpin(j.PinID)
 		j.PinID = 0
 	}
 }

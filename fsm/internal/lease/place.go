@@ -26,7 +26,7 @@ const MaxHops = 100
 func TakePlace(t *txn.Tx, j *job.Job, step uint32) (seq uint64) {
 	seq = t.NextSeq()
 	if p := j.Steps[step].Place; p.Exists() {
-		j.SetPlace(step, enter(t, p, t.M.Names.Queues[j.Plan.Steps[step].Queue], seq))
+		j.SetPlace(step, enter(t, p, t.Env.Names.Queues[j.Plan.Steps[step].Queue], seq))
 	}
 	return seq
 }
@@ -55,7 +55,7 @@ func enter(t *txn.Tx, p job.Place, q *dispatch.Queue, seq uint64) job.Place {
 // applies to an existing backlog.
 func CurrentPlace(t *txn.Tx, j *job.Job, step uint32) job.Place {
 	s, sp := &j.Steps[step], &j.Plan.Steps[step]
-	if s.Place.Exists() || !t.M.Names.Queues[sp.Queue].StartedFirst || sp.Step.Waits() {
+	if s.Place.Exists() || !t.Env.Names.Queues[sp.Queue].StartedFirst || sp.Step.Waits() {
 		return s.Place
 	}
 	seq := s.Seq

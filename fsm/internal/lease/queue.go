@@ -34,7 +34,7 @@ func EnqueueTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 		seq = TakePlace(t, j, ref.Step)
 		tk.Seq = seq
 	}
-	p := t.M.PartitionByID(tk.Part) // a requeued task keeps its partition
+	p := t.Env.PartitionByID(tk.Part) // a requeued task keeps its partition
 	if p == nil {
 		p = partitionOf(t, j, ref)
 	}
@@ -108,7 +108,7 @@ func partitionOf(t *txn.Tx, j *job.Job, ref record.TaskRef) *dispatch.Partition 
 			name = read
 		}
 	}
-	return t.M.EnsurePartition(t.M.Names.Queues[sp.Queue], name)
+	return t.Env.EnsurePartition(t.Env.Names.Queues[sp.Queue], name)
 }
 
 // DequeueJob takes all of a job's PENDING tasks and groups out of their lanes.
@@ -161,18 +161,18 @@ func eachQueued(t *txn.Tx, j *job.Job, group func(i uint32, g *job.Group), task 
 // dispatcher.
 func enqueue(t *txn.Tx, j *job.Job, ref record.TaskRef, seq uint64, p *dispatch.Partition, sus job.Suspicion) {
 	sp := &j.Plan.Steps[ref.Step]
-	q := t.M.Names.Queues[sp.Queue]
+	q := t.Env.Names.Queues[sp.Queue]
 	at := txn.PositionOf(j, ref, seq, p.StoredID(), sus)
-	l := t.M.PrepareEnqueue(q, at.Kind, at.Priority, p)
+	l := t.Env.PrepareEnqueue(q, at.Kind, at.Priority, p)
 	value := at.Value(ref)
 	t.SetNew(at.Key(ref.Shard), value)
-	t.M.Enqueue(l, seq, ref)
+	t.Env.Enqueue(l, seq, ref)
 	if at.IsKept() {
 		t.SetNew(at.KeptKey(ref), value[:record.RefBytes])
-		t.M.EnqueueKept(l, &at, ref)
+		t.Env.EnqueueKept(l, &at, ref)
 	}
-	t.M.CountForPrefetch(q, at.Kind, j.MustStartAtGrant(sp), 1)
-	t.M.Look(q)
+	t.Env.CountForPrefetch(q, at.Kind, j.MustStartAtGrant(sp), 1)
+	t.Env.Look(q)
 }
 
 // dequeue undoes enqueue.
@@ -183,8 +183,8 @@ func dequeue(t *txn.Tx, j *job.Job, ref record.TaskRef, seq, part uint64, sus jo
 	if at.IsKept() {
 		t.Del(at.KeptKey(ref))
 	}
-	t.M.Dequeue(at, ref)
-	t.M.CountForPrefetch(t.M.Names.Queues[sp.Queue], at.Kind, j.MustStartAtGrant(sp), -1)
+	t.Env.Dequeue(at, ref)
+	t.Env.CountForPrefetch(t.Env.Names.Queues[sp.Queue], at.Kind, j.MustStartAtGrant(sp), -1)
 }
 
 // AddPending adds delta to the number of runnable tasks in a step's queue. Tasks of paused jobs are
@@ -193,13 +193,13 @@ func AddPending(t *txn.Tx, j *job.Job, sp *job.StepPlan, delta int64) {
 	if j.State == record.JobPaused {
 		return
 	}
-	q := t.M.Names.Queues[sp.Queue]
-	t.M.Names.UseQueue(q)
+	q := t.Env.Names.Queues[sp.Queue]
+	t.Env.Names.UseQueue(q)
 	q.Pending = uint64(int64(q.Pending) + delta)
 	if sp.Meter != nil {
 		sp.Meter.Waiting += delta
 	}
-	t.M.Names.TouchQueue(q)
+	t.Env.Names.TouchQueue(q)
 }
 
 // Preload reads the jobs of upcoming tasks or timers into the cache with one iterator. Their keys are
@@ -207,7 +207,7 @@ func AddPending(t *txn.Tx, j *job.Job, sp *job.StepPlan, delta int64) {
 func Preload(t *txn.Tx, items []window.Item) {
 	ids := make([]record.JobID, 0, len(items))
 	for _, i := range items {
-		if _, ok := t.M.Jobs[i.Ref.Job]; !ok {
+		if _, ok := t.Env.Jobs[i.Ref.Job]; !ok {
 			ids = append(ids, i.Ref.Job)
 		}
 	}
@@ -215,7 +215,7 @@ func Preload(t *txn.Tx, items []window.Item) {
 		return
 	}
 	slices.SortFunc(ids, func(a, b record.JobID) int { return bytes.Compare(a[:], b[:]) })
-	it := t.M.Disk.Iter(record.KeyJob(ids[0]), record.PrefixEnd(record.KeyJob(ids[len(ids)-1])))
+	it := t.Env.Disk.Iter(record.KeyJob(ids[0]), record.PrefixEnd(record.KeyJob(ids[len(ids)-1])))
 	for _, id := range slices.Compact(ids) {
 		key := record.KeyJob(id)
 		if !it.SeekGE(key) || !bytes.Equal(it.Key(), key) {
@@ -223,10 +223,10 @@ func Preload(t *txn.Tx, items []window.Item) {
 		}
 		v, err := it.ValueAndErr()
 		record.Must(err)
-		t.M.Did.KeysRead++
-		t.M.Did.BytesRead += len(v)
+		t.Env.EntryWork.KeysRead++
+		t.Env.EntryWork.BytesRead += len(v)
 		if j := job.DecodeJob(id, bytes.Clone(v)); j.Blocks() <= 1 {
-			t.M.Jobs[id] = j
+			t.Env.Jobs[id] = j
 			t.Loaded = append(t.Loaded, j)
 		}
 	}

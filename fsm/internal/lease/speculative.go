@@ -26,13 +26,13 @@ func WatchForSlowItems(t *txn.Tx, j *job.Job, step uint32) {
 // SetSpeculationTimer schedules a check for slow items of a map. Precondition: none is scheduled.
 func SetSpeculationTimer(t *txn.Tx, j *job.Job, step uint32, g *job.Group, due int64) {
 	g.SpeculateAtMS, g.Dirty = due, true
-	t.SetTimer(due, record.DutyCopies, j.Ref(step))
+	t.SetTimer(due, record.TimerSpeculation, j.Ref(step))
 }
 
 // ClearSpeculationTimer cancels the scheduled check for slow items, if there is one.
 func ClearSpeculationTimer(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	if g.SpeculateAtMS > 0 {
-		t.ClearTimer(g.SpeculateAtMS, record.DutyCopies, j.Ref(step))
+		t.ClearTimer(g.SpeculateAtMS, record.TimerSpeculation, j.Ref(step))
 		g.SpeculateAtMS, g.Dirty = 0, true
 	}
 }
@@ -66,7 +66,7 @@ func CancelOtherAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, f record.Fe
 		tk.Session, tk.Fence = tk.Speculative.Session, f
 	}
 	tk.Speculative.Session, tk.Dirty = 0, true
-	s := t.M.Session(other.Session)
+	s := t.Env.Session(other.Session)
 	l := s.Lease(other.Fence)
 	RecordAttempt(t, ref, tk, s, other.Fence, l, job.EndCanceled, nil)
 	Revoke(t, ref, other.Fence, s, l, job.CauseCanceled, "another attempt of the same item was first")

@@ -13,7 +13,7 @@ func EnterRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, due int
 	tk.SetState(ref, record.TaskRetry)
 	tk.Session = 0
 	tk.Due = due
-	t.SetTimer(due, record.DutyTask, ref)
+	t.SetTimer(due, record.TimerBackoff, ref)
 	if g := t.GroupOf(j, ref); g != nil {
 		g.Retry++
 		g.Dirty = true
@@ -49,14 +49,14 @@ func FireRetry(t *txn.Tx, ref record.TaskRef) {
 // sets the step's new state.
 func StopWaiting(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	ClearWaitTimeout(t, ref, tk)
-	t.M.Hooks.WaitOver(t, j, ref.Step)
+	t.Env.Hooks.WaitOver(t, j, ref.Step)
 	tk.Seq = 0
 }
 
 // ClearWaitTimeout removes the timeout timer of a WAITING step, if it has one.
 func ClearWaitTimeout(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	if tk.Due > 0 {
-		t.ClearTimer(tk.Due, record.DutyLate, ref)
+		t.ClearTimer(tk.Due, record.TimerSignalTimeout, ref)
 		tk.Due = 0
 	}
 }
@@ -69,7 +69,7 @@ func CancelTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, cause s
 	case record.TaskPending:
 		DequeueTask(t, j, ref, tk)
 	case record.TaskRetry:
-		t.ClearTimer(tk.Due, record.DutyTask, ref)
+		t.ClearTimer(tk.Due, record.TimerBackoff, ref)
 		leaveRetry(t, j, ref, tk)
 	case record.TaskStarted:
 		if tk.Speculative.Session > 0 {
@@ -86,7 +86,7 @@ func CancelTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, cause s
 }
 
 func cancelAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h job.AttemptOwner, cause string) {
-	s := t.M.Session(h.Session)
+	s := t.Env.Session(h.Session)
 	l := s.Lease(h.Fence)
 	var e *fsmpb.Error
 	if j.Failed && j.Reason != "" { // the job has timed out; nobody canceled it

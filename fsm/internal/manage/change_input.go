@@ -27,7 +27,7 @@ import (
 //
 // If repeated: it sets the same input again and returns the job's state.
 func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
-	j, r := findJob(t, c.Job, meta.VersionSteer, "changing an input needs")
+	j, r := findJob(t, c.Job, meta.VersionManageJobs, "changing an input needs")
 	switch {
 	case r != nil:
 		return txn.Answer{Refusal: r}

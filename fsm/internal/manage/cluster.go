@@ -21,10 +21,10 @@ func InitCluster(t *txn.Tx, c *fsmpb.InitCluster) txn.Answer {
 		return txn.Reject(refusal.CodeInvalid, "a cluster id has 16 bytes")
 	}
 	id := [16]byte(c.Id)
-	if t.M.State.Cluster != [16]byte{} && t.M.State.Cluster != id {
-		return txn.Reject(refusal.CodeConflict, "the cluster has the id %x already", t.M.State.Cluster)
+	if t.Env.State.Cluster != [16]byte{} && t.Env.State.Cluster != id {
+		return txn.Reject(refusal.CodeConflict, "the cluster has the id %x already", t.Env.State.Cluster)
 	}
-	t.M.State.Cluster = id
+	t.Env.State.Cluster = id
 	return txn.Answer{}
 }
 
@@ -33,18 +33,18 @@ func InitCluster(t *txn.Tx, c *fsmpb.InitCluster) txn.Answer {
 // differently from the other replicas.
 func FinishUpgrade(t *txn.Tx, c *fsmpb.FinishUpgrade) txn.Answer {
 	meta.CheckVersion(c.Version)
-	before := t.M.State.Version
-	t.M.State.Version = max(before, c.Version)
+	before := t.Env.State.Version
+	t.Env.State.Version = max(before, c.Version)
 	if before < meta.VersionExactCounts && t.Since(meta.VersionExactCounts) {
 		recount(t)
 	}
 	if before < meta.VersionLimitPrefetch && t.Since(meta.VersionLimitPrefetch) {
-		for _, q := range t.M.Names.Queues[1:] {
-			t.M.Look(q) // its limits may allow prefetch now
+		for _, q := range t.Env.Names.Queues[1:] {
+			t.Env.Look(q) // its limits may allow prefetch now
 		}
 	}
-	if before < t.M.State.Version {
-		t.M.Hooks.Upgraded(t, before)
+	if before < t.Env.State.Version {
+		t.Env.Hooks.Upgraded(t, before)
 	}
 	return txn.Answer{}
 }
@@ -59,14 +59,14 @@ func HashState(*txn.Tx, *fsmpb.HashState) txn.Answer { return txn.Answer{} }
 func Repair(t *txn.Tx) {
 	t.NeedsRepair = false
 	recount(t)
-	t.M.Hooks.Recount(t)
+	t.Env.Hooks.Recount(t)
 	t.NoteIncident(txn.ActionRecounted, "job counters", "", nil)
 }
 
 // CountersWrapped reports whether a queue's count of unfinished jobs, or of their bytes, has gone
 // below zero.
 func CountersWrapped(t *txn.Tx) bool {
-	return slices.ContainsFunc(t.M.Names.Queues[1:], func(q *dispatch.Queue) bool {
+	return slices.ContainsFunc(t.Env.Names.Queues[1:], func(q *dispatch.Queue) bool {
 		return int64(q.Live.Jobs) < 0 || int64(q.Live.Bytes) < 0
 	})
 }
@@ -78,27 +78,27 @@ func CountersWrapped(t *txn.Tx) bool {
 // started, such as a single map over an empty list, was counted as ended twice. A counter then
 // wrapped below zero and made its queue look full.
 func recount(t *txn.Tx) {
-	t.M.Names.ResetUsage()
+	t.Env.Names.ResetUsage()
 	count := func(j *job.Job) {
 		if j.Purged {
 			return
 		}
 		if j.Plan == nil {
-			j.Plan = t.M.PlanOf(t, j.Graph, j.Namespace)
+			j.Plan = t.Env.PlanOf(t, j.Graph, j.Namespace)
 		}
-		t.TallyIn(j)
+		t.AddUsage(j)
 		if !j.State.Ended() {
 			t.CountKinds(j, 1)
 		}
 	}
 	// Order-independent: only adds to counters. Cached jobs may have changed since they were
 	// written.
-	for _, j := range t.M.Jobs {
+	for _, j := range t.Env.Jobs {
 		count(j)
 	}
 	t.Ascend([]byte{record.TagJob}, []byte{record.TagJob + 1}, 0, func(k, b []byte) {
-		t.M.Progress.Advance()
-		if id := record.ParseJobKey(k); t.M.Jobs[id] == nil {
+		t.Env.Progress.Advance()
+		if id := record.ParseJobKey(k); t.Env.Jobs[id] == nil {
 			count(job.DecodeJob(id, b))
 		}
 	})

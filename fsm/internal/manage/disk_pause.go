@@ -16,7 +16,7 @@ import (
 //
 // Refusals: INVALID (the cluster version is too old).
 func SetDiskPause(t *txn.Tx, c *fsmpb.SetDiskPause) txn.Answer {
-	switch s := &t.M.State; {
+	switch s := &t.Env.State; {
 	case !t.Since(meta.VersionDiskPause):
 		return txn.Reject(refusal.CodeInvalid, "the disk pause needs cluster version %d", meta.VersionDiskPause)
 	case c.Paused == s.DiskPaused():

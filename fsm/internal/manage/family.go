@@ -108,7 +108,7 @@ func StoppingJobs(t *txn.Tx, top record.JobID) []record.JobID {
 
 // JobsWithRevokedLeases lists all jobs of which a worker still runs a canceled or timed-out
 // attempt.
-func JobsWithRevokedLeases(t *txn.Tx) []record.JobID { return t.M.JobsWithRevokedLeases() }
+func JobsWithRevokedLeases(t *txn.Tx) []record.JobID { return t.Env.JobsWithRevokedLeases() }
 
 // claimForRetry is called when a user retries j, which has not been reopened yet. If j is not the
 // top-level job, that one takes its key and its place in the schedule again, on j's behalf.
@@ -123,7 +123,7 @@ func claimForRetry(t *txn.Tx, j *job.Job) {
 	}
 	t.Spend(3 * txn.KeyCost)
 	if idle {
-		t.M.Hooks.FamilyResumed(t, top)
+		t.Env.Hooks.FamilyResumed(t, top)
 	}
 	t.Set(job.KeyRetried(top.ID, j.ID), []byte{})
 	changeFamily(t, top.ID, func(f *job.Family) { f.Retried++ })

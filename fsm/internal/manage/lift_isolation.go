@@ -25,12 +25,12 @@ func liftIsolation(t *txn.Tx, j *job.Job) (pending uint32) {
 			if tk.State == record.TaskPending {
 				pending++
 			}
-		} else if !running || tk.State != record.TaskStarted || !t.M.Session(tk.Session).OnTrial(tk.Fence) {
+		} else if !running || tk.State != record.TaskStarted || !t.Env.Session(tk.Session).OnTrial(tk.Fence) {
 			return
 		}
 		if queue := j.Plan.Steps[ref.Step].Queue; !opened[queue] {
 			opened[queue] = true
-			t.M.OpenHosts(queue)
+			t.Env.OpenHosts(queue)
 		}
 	}
 	for i := range uint32(len(j.Steps)) {

@@ -20,7 +20,7 @@ import (
 //
 // If repeated: it returns the job's state. Pausing a paused job changes nothing.
 func PauseJob(t *txn.Tx, c *fsmpb.PauseJob) txn.Answer {
-	j, r := findJob(t, c.Job, meta.VersionSteer, "pausing a job needs")
+	j, r := findJob(t, c.Job, meta.VersionManageJobs, "pausing a job needs")
 	switch {
 	case r != nil:
 		return txn.Answer{Refusal: r}
@@ -82,7 +82,7 @@ func resume(t *txn.Tx, j *job.Job) {
 	j.State, j.Dirty = record.JobRunning, true
 	if j.DeadlineMS < 0 {
 		j.DeadlineMS = workflow.TimeoutStart(t, j) - j.DeadlineMS
-		t.SetTimer(j.DeadlineMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
+		t.SetTimer(j.DeadlineMS, record.TimerJobTimeout, record.TaskRef{Job: j.ID})
 	}
 	if len(h.Before) > 0 {
 		workflow.SetPauseState(t, j, &job.PauseState{Before: h.Before, Reason: h.Reason})
@@ -97,7 +97,7 @@ func resume(t *txn.Tx, j *job.Job) {
 		if s := &j.Steps[i]; s.State == record.TaskWaiting && s.Due == 0 {
 			s.Due = t.Now
 			j.Touch(i)
-			t.SetTimer(s.Due, record.DutyLate, j.Ref(i))
+			t.SetTimer(s.Due, record.TimerSignalTimeout, j.Ref(i))
 		}
 	}
 	if j.Plan.Graph.Parental() && t.Since(meta.VersionFamily) { // children may have ended meanwhile

@@ -20,7 +20,7 @@ import (
 //
 // If repeated: it returns the job's state and changes nothing.
 func BindJob(t *txn.Tx, c *fsmpb.BindJob) txn.Answer {
-	j, r := findJob(t, c.Job, meta.VersionSteer, "pinning jobs to a worker version needs")
+	j, r := findJob(t, c.Job, meta.VersionManageJobs, "pinning jobs to a worker version needs")
 	switch {
 	case r != nil:
 		return txn.Answer{Refusal: r}
@@ -83,7 +83,7 @@ func pinDescendants(t *txn.Tx, j *job.Job, from record.TaskRef) {
 	first := true // the first child is always handled, so that every timer makes progress
 	workflow.EachChild(t, from, func(at record.TaskRef) bool {
 		if !first && t.Spent() {
-			t.SetTimerSoon(record.DutyBind, at)
+			t.SetTimerSoon(record.TimerPinChildren, at)
 			return false
 		}
 		first = false

@@ -27,7 +27,7 @@ func PurgeJob(t *txn.Tx, c *fsmpb.PurgeJob) txn.Answer {
 	if r := MayPurge(t, j); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
+	t.ClearTimer(j.PurgeMS, record.TimerPurgeJob, record.TaskRef{Job: j.ID})
 	Purge(t, j)
 	return txn.Answer{Job: j.ID, State: j.State}
 }
@@ -49,7 +49,7 @@ func MayPurge(t *txn.Tx, j *job.Job) *refusal.Refusal {
 // cleared.
 func Purge(t *txn.Tx, j *job.Job) {
 	t.SpendSteps(j)
-	t.M.Hooks.JobPurged(t, j)
+	t.Env.Hooks.JobPurged(t, j)
 	markAbandonedChildren(t, j)
 	forgetFailedChild(t, j)
 	forgetCancellation(t, j)
@@ -66,13 +66,13 @@ func Purge(t *txn.Tx, j *job.Job) {
 	} else {
 		t.DropJobData(j)
 	}
-	t.M.Hooks.EndUndone(t, j)
+	t.Env.Hooks.EndUndone(t, j)
 	t.Del(record.KeyJob(j.ID))
 	t.Unrefer(j.Graph)
 	// A new job may reuse the ID with another input, and must not find the cached lists.
 	payload.CloseLists(t, j)
 	j.Purged = true
-	t.M.State.JobsPurged++
+	t.Env.State.JobsPurged++
 	t.MarkChanged(j)
 }
 
@@ -87,7 +87,7 @@ func FirePurge(t *txn.Tx, id record.JobID) {
 	case StillNeeded(t, j):
 		t.SpendJob(j)
 		j.PurgeMS, j.Dirty = RecheckAt(t, j), true
-		t.SetTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: id})
+		t.SetTimer(j.PurgeMS, record.TimerPurgeJob, record.TaskRef{Job: id})
 	default:
 		Purge(t, j)
 	}

@@ -53,7 +53,7 @@ func repairJob(t *txn.Tx, j *job.Job, asked job.Repair) txn.Answer {
 
 // confirmNoEffect records an operator's word, so that the step is neither listed nor asked about again.
 func confirmNoEffect(t *txn.Tx, asked *job.Job, effect Effect) {
-	t.M.Hooks.NoEffectConfirmed(t, asked, effect.Label, effect.Key)
+	t.Env.Hooks.NoEffectConfirmed(t, asked, effect.Label, effect.Key)
 	if effect.isCheck {
 		return
 	}
@@ -162,7 +162,7 @@ func (c *InputChange) repairJournal(t *txn.Tx, j *job.Job, i uint32) {
 	if c == nil || c.journals == nil || c.journals[i] == nil {
 		return
 	}
-	t.M.Hooks.FunctionRepaired(t, j, i, c.journals[i])
+	t.Env.Hooks.FunctionRepaired(t, j, i, c.journals[i])
 	if s := &j.Steps[i]; c.journals[i].NewKeys && c.Actions[i] == dag.RerunResume { // any other has them already
 		s.Epoch = min(s.Epoch+1, job.MaxEpoch)
 		payload.DropCheckpoints(t, j.Ref(i), &s.Task)

@@ -74,13 +74,13 @@ func mayReopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	if r := lease.MayPin(t, j.Namespace, j.Opts.GetVersion()); r != nil {
 		return r
 	}
-	return t.M.Hooks.MayReopen(t, j)
+	return t.Env.Hooks.MayReopen(t, j)
 }
 
 // reopen returns an ended job to RUNNING and starts its next round. change may be nil.
 func reopen(t *txn.Tx, j *job.Job, change *InputChange) {
-	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
-	t.M.Hooks.EndUndone(t, j)
+	t.ClearTimer(j.PurgeMS, record.TimerPurgeJob, record.TaskRef{Job: j.ID})
+	t.Env.Hooks.EndUndone(t, j)
 	forgetFailedChild(t, j)
 	forgetCancellation(t, j)
 	forgetPendingRepair(t, j)
@@ -99,7 +99,7 @@ func reopen(t *txn.Tx, j *job.Job, change *InputChange) {
 	}
 	t.CountKinds(j, 1)
 	t.MarkChanged(j)
-	t.M.Hooks.JobReopened(t, j)
+	t.Env.Hooks.JobReopened(t, j)
 	if change != nil { // only now is the job's size counted under its new state
 		change.replaceInput(t, j)
 		storePending(t, change.children)
@@ -123,7 +123,7 @@ func retryNow(t *txn.Tx, j *job.Job) txn.Answer {
 	wake := func(ref record.TaskRef) {
 		if tk := t.Task(j, ref); tk != nil && tk.State == record.TaskRetry {
 			t.Spend(2 * txn.KeyCost)
-			t.ClearTimer(tk.Due, record.DutyTask, ref)
+			t.ClearTimer(tk.Due, record.TimerBackoff, ref)
 			lease.FireRetry(t, ref)
 			a.Count++
 		}

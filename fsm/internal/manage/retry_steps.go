@@ -74,7 +74,7 @@ func rerunStep(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction, h dag.St
 		t.Del(key) // the error of a failure that a race has tolerated
 	}
 	if sp.Step.Function() {
-		t.M.Hooks.FunctionRerun(t, j, i, action)
+		t.Env.Hooks.FunctionRerun(t, j, i, action)
 	}
 	switch {
 	case action != dag.RerunResume:
@@ -94,7 +94,7 @@ func rerunStep(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction, h dag.St
 		clearGroup(t, j, i)
 	}
 	workflow.SkipGroup(t, j, i, false)
-	t.M.Lists.Delete(ref)
+	t.Env.Lists.Delete(ref)
 	s.Marks &^= job.MarkCompensated | job.MarkMissedItems | job.MarkLosersHandled | job.MarkPassedOver
 	s.SetState(ref, record.TaskBlocked)
 	s.Attempts, s.Crashes, s.Seq, s.Due, s.FirstLeaseMS = 0, 0, 0, 0, 0
@@ -105,7 +105,7 @@ func rerunStep(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction, h dag.St
 func startClean(t *txn.Tx, j *job.Job, i uint32, h dag.StepHistory) {
 	s, sp := &j.Steps[i], &j.Plan.Steps[i]
 	if sp.Step.Waits() {
-		t.M.Hooks.StepCleared(t, j, i)
+		t.Env.Hooks.StepCleared(t, j, i)
 	}
 	switch {
 	case !sp.Plain():
@@ -181,7 +181,7 @@ func clearStep(t *txn.Tx, j *job.Job, i uint32) {
 	t.Group(j, i) // allocates j.Groups
 	j.Groups[i] = nil
 	t.Del(record.KeyGroup(j.ID, i))
-	t.M.Lists.Delete(j.Ref(i))
+	t.Env.Lists.Delete(j.Ref(i))
 }
 
 // dropStepPart deletes a step's keys in one part of its job's data.
@@ -212,5 +212,5 @@ func adoptCompensation(t *txn.Tx, j *job.Job, history []dag.StepHistory) {
 		}
 	}
 	u.Marked = true
-	t.SetUndoing(j.ID, u)
+	t.SetCompensation(j.ID, u)
 }

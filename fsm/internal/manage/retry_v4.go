@@ -42,7 +42,7 @@ func resetStepV4(t *txn.Tx, j *job.Job, i uint32, cleared map[uint32]bool) {
 	j.Left++
 	// The step's input may change, so drop its cached list: replicas with and without a cache must
 	// agree.
-	t.M.Lists.Delete(j.Ref(i))
+	t.Env.Lists.Delete(j.Ref(i))
 	foldsStep := step.Kind == dag.StepFold && step.Input.Op == dag.OpStep
 	if s.State == record.TaskUndone || (foldsStep && cleared[uint32(step.Input.StepID())]) {
 		cleared[i] = true

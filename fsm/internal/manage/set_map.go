@@ -20,7 +20,7 @@ import (
 // Refusals: NOT_FOUND (the job or the step), CONFLICT (the map has not started, or is done),
 // INVALID.
 func SetMap(t *txn.Tx, c *fsmpb.SetMap) txn.Answer {
-	j, r := findJob(t, c.Job, meta.VersionSteer, "changing a map needs")
+	j, r := findJob(t, c.Job, meta.VersionManageJobs, "changing a map needs")
 	switch {
 	case r != nil:
 		return txn.Answer{Refusal: r}

@@ -40,7 +40,7 @@ func StartJob(t *txn.Tx, c *fsmpb.StartJob) txn.Answer {
 	}
 	at := cmp.Or(c.NotBeforeMs, t.Wall+c.StartInMs) // a wall time
 	now := at <= t.Wall
-	if !j.Waits(&t.M.State) {
+	if !j.Waits(&t.Env.State) {
 		if now {
 			return txn.Answer{Job: j.ID, State: j.State}
 		}

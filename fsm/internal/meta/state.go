@@ -76,7 +76,7 @@ func (s *State) Encode() []byte {
 }
 
 func DecodeState(b []byte) State {
-	d := &record.Decoder{B: b, What: "state"}
+	d := &record.Decoder{Rest: b, What: "state"}
 	format := d.Byte()
 	d.Bad = format != record.RecordVersion && format != record.RecordVersionState
 	s := State{Index: d.Uint(), Term: d.Uint(), NowMS: d.Int(), NextSeq: d.Uint(), NextSession: d.Uint(), Version: Version1}
@@ -91,10 +91,10 @@ func DecodeState(b []byte) State {
 	}
 	if format == record.RecordVersionState {
 		s.Version = d.U32()
-		if len(d.B) > 0 {
+		if len(d.Rest) > 0 {
 			s.AheadMS = d.Int()
 		}
-		if len(d.B) > 0 {
+		if len(d.Rest) > 0 {
 			s.DiskPausedMS = d.Int()
 		}
 	}

@@ -46,7 +46,7 @@ const (
 	VersionExactCounts  = Version3 // a job that ends with its last step is counted only once
 	VersionNamespaces   = Version3 // SetNamespace and DeleteNamespace
 	VersionSignals      = Version3 // signals and approval links
-	VersionSteer        = Version3 // pausing and changing running jobs
+	VersionManageJobs   = Version3 // pausing and changing running jobs
 	VersionTokenRenewal = Version3 // an expired token's name may be reused
 
 	VersionItems = Version4 // items of a map are granted and reported as ranges

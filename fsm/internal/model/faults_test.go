@@ -47,7 +47,7 @@ func TestFaults(t *testing.T) {
 			list := filepath.Join(dir, "overlay.json")
 			check(os.WriteFile(list, encode(map[string]any{"Replace": overlay}), 0o644))
 			cmd := exec.Command("go", "test", "-overlay", list, "-count=1", "-run", "^TestHistories$", ".")
-			cmd.Env = append(buildflags.Env(), "FANFOLD_TEST_NIGHTLY=1")
+			cmd.Env = append(buildflags.BuildEnv(), "FANFOLD_TEST_NIGHTLY=1")
 			out, _ := cmd.CombinedOutput()
 			if !strings.Contains(string(out), saveScript) {
 				t.Fatalf("the nightly run found no difference:\n%s", out)

@@ -21,7 +21,7 @@ import (
 func TestModel_UsesOnlyTheDataTypesOfDag(t *testing.T) {
 	const dag = "github.com/fanfold/fanfold/dag"
 	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", ".")
-	list.Env = buildflags.Env()
+	list.Env = buildflags.BuildEnv()
 	listed, err := list.Output()
 	if err != nil {
 		t.Fatal(err)

@@ -45,10 +45,10 @@ func PutChunk(t *txn.Tx, c *fsmpb.PutChunk) txn.Answer {
 		return txn.Reject(refusal.CodeTooLarge, "a payload has at most %d bytes: store it elsewhere and pass a reference, or split it", job.MaxBlob)
 	}
 	if b.Expires != 0 {
-		t.ClearTimer(b.Expires, record.DutyBlob, job.BlobTimer(id))
+		t.ClearTimer(b.Expires, record.TimerUnusedUpload, job.BlobTimer(id))
 	}
 	b.Expires = t.Now + job.BlobUnclaimedMS
-	t.SetTimer(b.Expires, record.DutyBlob, job.BlobTimer(id))
+	t.SetTimer(b.Expires, record.TimerUnusedUpload, job.BlobTimer(id))
 	t.Set(record.KeyChunk(id, c.Index), c.Data)
 	b.Chunks++
 	b.Size += uint64(len(c.Data))
@@ -132,7 +132,7 @@ func Claim(t *txn.Tx, v job.Value, j *job.Job) {
 	if b.Owner == owner {
 		return
 	}
-	t.ClearTimer(b.Expires, record.DutyBlob, job.BlobTimer(v.Blob.ID))
+	t.ClearTimer(b.Expires, record.TimerUnusedUpload, job.BlobTimer(v.Blob.ID))
 	b.Owner, b.Expires = owner, 0
 	t.Set(record.KeyBlob(v.Blob.ID), b.Encode())
 	t.Set(record.KeyOwned(owner, v.Blob.ID), nil)

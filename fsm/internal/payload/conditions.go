@@ -34,7 +34,7 @@ func Evaluate(t *txn.Tx, j *job.Job, c *dag.Condition) (bool, error) {
 		}
 	})
 	if step != dag.NoStep {
-		t.M.Hooks.FieldMissing(t, j, uint32(step), missing)
+		t.Env.Hooks.FieldMissing(t, j, uint32(step), missing)
 	}
 	return holds, err
 }

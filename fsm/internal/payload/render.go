@@ -13,15 +13,15 @@ import (
 // each item continues where the previous one ended.
 func OpenList(t *txn.Tx, j *job.Job, step uint32) (*dag.List, error) {
 	key := j.Ref(step)
-	if l := t.M.Lists.Get(key); l != nil {
+	if l := t.Env.Lists.Get(key); l != nil {
 		return l, nil
 	}
 	// If the list is the result of a map, its length is read from that map's group record.
 	t.FlushGroups(j)
-	src := &job.SizedSource{Source: t.SourceFor(j, txn.LiveReader{M: t.M}), Bytes: 2 * job.ChunkBytes}
+	src := &job.SizedSource{Source: t.SourceFor(j, txn.LiveReader{M: t.Env}), Bytes: 2 * job.ChunkBytes}
 	l, err := dag.NewList(src.ListOf(step), src)
 	if err == nil {
-		t.M.Lists.Put(key, l, src.Bytes)
+		t.Env.Lists.Put(key, l, src.Bytes)
 	}
 	return l, err
 }
@@ -29,7 +29,7 @@ func OpenList(t *txn.Tx, j *job.Job, step uint32) (*dag.List, error) {
 // CloseLists drops the open lists of all steps of a job from the cache.
 func CloseLists(t *txn.Tx, j *job.Job) {
 	for i := range j.Steps {
-		t.M.Lists.Delete(j.Ref(uint32(i)))
+		t.Env.Lists.Delete(j.Ref(uint32(i)))
 	}
 }
 
@@ -86,7 +86,7 @@ func PartitionBy(t *txn.Tx, j *job.Job, ref record.TaskRef, sp *job.StepPlan) (n
 		}
 	}
 	name, read := job.InputPartition(t.SourceFor(j, t), ref, &sp.Opts, maxBytes)
-	t.M.Did.Scanned(read)
+	t.Env.EntryWork.Scanned(read)
 	t.Spend(txn.KeyCost + read/txn.PickBytesPerCost)
 	if shared {
 		t.EntryMemo(j).Partitions[key] = name
@@ -112,7 +112,7 @@ func SubmittedInput(t *txn.Tx, c *fsmpb.SubmitJob) (doc []byte, ok bool) {
 	if v.Blob == nil {
 		return v.Inline, true
 	}
-	doc, err := job.ReadAll(job.Source{R: t, Work: &t.M.Did}.Value(v))
+	doc, err := job.ReadAll(job.Source{R: t, Work: &t.Env.EntryWork}.Value(v))
 	t.Spend(len(doc) / txn.ReadBytesPerCost)
 	return doc, err == nil
 }

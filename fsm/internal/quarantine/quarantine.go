@@ -92,15 +92,15 @@ func recordCause(t *txn.Tx, j *job.Job, r *txn.RecoveryAction, intact bool) {
 // pinned versions. It is used when End itself panics.
 func forceEnd(t *txn.Tx, j *job.Job) {
 	j.State, j.FinishedMS, j.PurgeMS = record.JobFailure, t.Now, t.Now+workflow.RetainFailureMS
-	t.M.State.JobsFailed++
-	t.SetTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
+	t.Env.State.JobsFailed++
+	t.SetTimer(j.PurgeMS, record.TimerPurgeJob, record.TaskRef{Job: j.ID})
 	workflow.NotifyEnded(t, j)
 }
 
 // IsStaleTimer reports whether a timer belongs to a step of a quarantined job. Such a timer can
 // survive a teardown, and must be ignored so that it does not restart the step.
-func IsStaleTimer(t *txn.Tx, d record.Duty, ref record.TaskRef) bool {
-	if _, owner := t.M.Hooks.DescribeTimer(d); owner != txn.OwnerStep {
+func IsStaleTimer(t *txn.Tx, d record.TimerKind, ref record.TaskRef) bool {
+	if _, owner := t.Env.Hooks.DescribeTimer(d); owner != txn.OwnerStep {
 		return false
 	}
 	j := t.Job(ref.Job)

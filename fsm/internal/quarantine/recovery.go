@@ -214,7 +214,7 @@ func RecoverTimer(t *txn.Tx, r *txn.RecoveryAction, timer txn.Timer) (fires bool
 	switch {
 	case quarantined:
 	case r.Subject.IsZero():
-		t.NoteIncident(txn.ActionDisabled, r.Operation, t.M.Hooks.TimerSubject(t, r.Cause.Op.TimerKind, r.Ref), r.Cause)
+		t.NoteIncident(txn.ActionDisabled, r.Operation, t.Env.Hooks.TimerSubject(t, r.Cause.Op.TimerKind, r.Ref), r.Cause)
 	default:
 		t.NoteIncident(txn.ActionDropped, r.Operation, "job "+r.Subject.String(), r.Cause)
 	}
@@ -235,9 +235,9 @@ func RecoverDispatch(t *txn.Tx) {
 		quarantined := quarantineFor(t, r)
 		switch {
 		case r.Pause:
-			q := t.M.Names.Queues[r.Place.Queue]
+			q := t.Env.Names.Queues[r.Place.Queue]
 			q.Paused = true
-			t.M.Names.TouchQueue(q)
+			t.Env.Names.TouchQueue(q)
 			t.NoteIncident(txn.ActionPaused, r.Operation, q.Describe(), r.Cause)
 			continue
 		case !r.Skip:

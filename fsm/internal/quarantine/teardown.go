@@ -47,10 +47,10 @@ func recordsIntact(t *txn.Tx, j *job.Job) bool {
 			case record.TaskPending:
 				ok = ok && (j.State == record.JobPaused || t.Get(txn.PositionOf(j, ref, seq, tk.Part, tk.Suspicion).Key(ref.Shard)) != nil)
 			case record.TaskRetry:
-				ok = ok && t.Get(record.KeyTimer(tk.Due, record.DutyTask, ref)) != nil
+				ok = ok && t.Get(record.KeyTimer(tk.Due, record.TimerBackoff, ref)) != nil
 			case record.TaskStarted:
 				for _, h := range []job.AttemptOwner{{Session: tk.Session, Fence: tk.Fence}, tk.Speculative} {
-					if l := t.M.LeaseAt(h.Session, h.Fence, ref); l != nil && !l.Revoked {
+					if l := t.Env.LeaseAt(h.Session, h.Fence, ref); l != nil && !l.Revoked {
 						started++
 					} else if h != tk.Speculative {
 						ok = false
@@ -82,7 +82,7 @@ func recordsIntact(t *txn.Tx, j *job.Job) bool {
 // leasesOf returns a job's leases that are not revoked, in the order of their fencing tokens.
 func leasesOf(t *txn.Tx, id record.JobID) []dispatch.HeldLease {
 	t.SplitRanges(func(x *txn.LeaseRange) bool { return x.Ref.Job == id })
-	return t.M.ActiveLeases(id)
+	return t.Env.ActiveLeases(id)
 }
 
 // revokeAll revokes every lease of a job. If j is not nil, it also records the attempts, from which
@@ -131,8 +131,8 @@ func tearDownStep(t *txn.Tx, j *job.Job, step uint32) {
 	eachUnfinished(t, j, step, func(ref record.TaskRef, tk *job.Task, seq uint64) {
 		dropRunnable(t, txn.PositionOf(j, ref, seq, tk.Part, tk.Suspicion), ref)
 		if tk.Due > 0 {
-			t.ClearTimer(tk.Due, record.DutyTask, ref)
-			t.ClearTimer(tk.Due, record.DutyQueueWait, ref)
+			t.ClearTimer(tk.Due, record.TimerBackoff, ref)
+			t.ClearTimer(tk.Due, record.TimerQueueTimeout, ref)
 		}
 		uncertain.Stopped(t, j, ref, tk)
 		tk.Abandon()
@@ -145,7 +145,7 @@ func tearDownStep(t *txn.Tx, j *job.Job, step uint32) {
 	dropRunnable(t, txn.PositionOf(j, ref, g.Seq, g.Part, 0), ref)
 	lease.ClearSpeculationTimer(t, j, step, g)
 	if sp := &j.Plan.Steps[step]; g.Next <= g.Limit {
-		lease.AddPending(t, j, sp, -int64(min(g.Waiting(), t.M.Names.Queues[sp.Queue].Pending)))
+		lease.AddPending(t, j, sp, -int64(min(g.Waiting(), t.Env.Names.Queues[sp.Queue].Pending)))
 	}
 	g.Live, g.Held, g.Retry, g.Queued, g.Dirty = 0, 0, 0, false, true
 }
@@ -162,10 +162,10 @@ func dropRunnable(t *txn.Tx, at dispatch.LanePosition, ref record.TaskRef) {
 		t.Del(at.KeptKey(ref))
 	}
 	t.Del(key)
-	t.M.DequeueDamaged(at, ref)
-	if q := t.M.Names.Queues[at.Queue]; q.NoPrefetchCount() > 0 {
+	t.Env.DequeueDamaged(at, ref)
+	if q := t.Env.Names.Queues[at.Queue]; q.NoPrefetchCount() > 0 {
 		if j := t.Job(ref.Job); j != nil && int(ref.Step) < len(j.Steps) {
-			t.M.CountForPrefetch(q, at.Kind, j.MustStartAtGrant(&j.Plan.Steps[ref.Step]), -1)
+			t.Env.CountForPrefetch(q, at.Kind, j.MustStartAtGrant(&j.Plan.Steps[ref.Step]), -1)
 		}
 	}
 }

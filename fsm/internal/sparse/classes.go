@@ -37,7 +37,7 @@ func classify[K string | []byte](key K, value []byte) Classes {
 		return JobsIn(head.State)
 	}
 	if len(key) > timerKindAt {
-		if kind := record.Duty(key[timerKindAt]); kind == record.DutyTask || kind == record.DutyStart {
+		if kind := record.TimerKind(key[timerKindAt]); kind == record.TimerBackoff || kind == record.TimerStartJob {
 			return TaskTimers
 		}
 	}
@@ -53,7 +53,7 @@ type JobHead struct {
 
 // PeekJob decodes the start of a job's record without allocating. ok is false if that is damaged.
 func PeekJob(value []byte) (head JobHead, ok bool) {
-	d := record.Decoder{B: value}
+	d := record.Decoder{Rest: value}
 	version := d.Byte()
 	head.Namespace = d.Bytes()
 	copy(head.Graph[:], d.Raw(len(head.Graph)))

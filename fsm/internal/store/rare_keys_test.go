@@ -26,9 +26,9 @@ func TestSelect_AgreesWithScanBesideCommitsAndIndexing(t *testing.T) {
 		r := rand.New(rand.NewPCG(1, 2))
 		for range 2000 {
 			var b Buffer
-			kind := []record.Duty{record.DutyTask, record.DutyPurge}[r.IntN(2)]
+			kind := []record.TimerKind{record.TimerBackoff, record.TimerPurgeJob}[r.IntN(2)]
 			b.SetLast(record.KeyTimer(r.Int64N(20), kind, record.TaskRef{}), nil)
-			b.Delete(record.KeyTimer(r.Int64N(20), record.DutyTask, record.TaskRef{}))
+			b.Delete(record.KeyTimer(r.Int64N(20), record.TimerBackoff, record.TaskRef{}))
 			record.Must(s.Commit(&b))
 		}
 	})
@@ -39,7 +39,7 @@ func TestSelect_AgreesWithScanBesideCommitsAndIndexing(t *testing.T) {
 	})
 	collect := func(to *[]int64) func(key, _ []byte) bool {
 		return func(key, _ []byte) bool {
-			if due, kind, _ := record.ParseTimer(key); kind == record.DutyTask {
+			if due, kind, _ := record.ParseTimer(key); kind == record.TimerBackoff {
 				*to = append(*to, due)
 			}
 			return true

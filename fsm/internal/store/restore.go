@@ -78,7 +78,7 @@ func PeekState(from io.Reader) (state []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &record.Decoder{B: block, What: "snapshot"}
+	d := &record.Decoder{Rest: block, What: "snapshot"}
 	if k, v := d.Bytes(), d.Bytes(); !d.Bad && bytes.Equal(k, record.KeyState()) {
 		return v, nil
 	}
@@ -124,8 +124,8 @@ func restore(t *tableWriter, r *bufio.Reader, background func(func())) (w Snapsh
 }
 
 func restoreBlock(t *tableWriter, block []byte) (n uint64, err error) {
-	d := &record.Decoder{B: block, What: "snapshot"}
-	for len(d.B) > 0 && !d.Bad {
+	d := &record.Decoder{Rest: block, What: "snapshot"}
+	for len(d.Rest) > 0 && !d.Bad {
 		k, v := d.Bytes(), d.Bytes()
 		if d.Bad || len(k) == 0 {
 			return 0, fmt.Errorf("%w (a block does not parse)", ErrSnapshot)
@@ -156,7 +156,7 @@ func (h *blockHash) add(block []byte) {
 	h.busy.Add(1)
 	work := func() {
 		defer h.busy.Done()
-		for d := (&record.Decoder{B: block}); len(d.B) > 0 && !d.Bad; { // restoreBlock reports a bad block
+		for d := (&record.Decoder{Rest: block}); len(d.Rest) > 0 && !d.Bad; { // restoreBlock reports a bad block
 			if k, v := d.Bytes(), d.Bytes(); len(k) > 0 {
 				h.of.add(k, v)
 			}

@@ -64,7 +64,7 @@ func pathOf(numbers ...uint64) string {
 }
 
 func firstSegment(path string) segment {
-	d := record.Decoder{B: []byte(path)}
+	d := record.Decoder{Rest: []byte(path)}
 	return segment{run: d.Uint(), step: d.Uint(), functionRun: d.Uint(), shard: d.Uint(), epoch: d.Uint()}
 }
 

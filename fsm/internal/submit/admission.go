@@ -19,7 +19,7 @@ import (
 // AdmitPartition rejects a submission with an invalid fairness key or priority. It also rejects one
 // that uses fairness keys while the cluster already tracks dispatch.MaxPartitions of them.
 func AdmitPartition(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal {
-	known := t.M.TrackedPartitions()
+	known := t.Env.TrackedPartitions()
 	switch {
 	case !refusal.ValidPartition(o.Partition):
 		return refusal.New(refusal.CodeInvalid, "a partition is at most 255 bytes without control characters")
@@ -68,7 +68,7 @@ func CheckTimes(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Ref
 func CheckTaskTypes(t *txn.Tx, g *dag.Graph, namespace string) (r *refusal.Refusal) {
 	job.EachKind(g, func(name, types string) {
 		if r == nil {
-			r = t.M.CheckTypes(namespace, name, types)
+			r = t.Env.CheckTypes(namespace, name, types)
 		}
 	})
 	return r

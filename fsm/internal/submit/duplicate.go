@@ -16,7 +16,7 @@ import (
 // if both are new.
 func answerDuplicate(t *txn.Tx, id record.JobID, hash record.GraphHash, c *fsmpb.SubmitJob) (txn.Answer, bool) {
 	var j *job.Job
-	if !t.M.RecentIDs.IsNew(id) {
+	if !t.Env.RecentIDs.IsNew(id) {
 		j = t.Job(id)
 	}
 	if j == nil {

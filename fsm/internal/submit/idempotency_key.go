@@ -60,7 +60,7 @@ func DecodeKey(b []byte) *IdempotencyKey {
 	copy(k.Job[:], d.Raw(16))
 	copy(k.Sum[:], d.Raw(16))
 	k.UntilMS = d.Int()
-	if len(d.B) > 0 {
+	if len(d.Rest) > 0 {
 		k.namespace, k.ended = d.Str(), record.JobState(d.Byte())
 	}
 	d.End()
@@ -122,7 +122,7 @@ func storeKey(t *txn.Tx, c *fsmpb.SubmitJob, graph record.GraphHash, name string
 		k.Sum = submissionSum(graph, c.Input)
 	}
 	t.Set(record.KeyUserKey(h), k.Encode())
-	t.SetTimer(k.UntilMS, record.DutyUserKey, record.TaskRef{Job: record.JobID(h)})
+	t.SetTimer(k.UntilMS, record.TimerIdempotencyKey, record.TaskRef{Job: record.JobID(h)})
 }
 
 // JobOfKey finds the job that was submitted with an idempotency key.
@@ -226,7 +226,7 @@ func DropKeyIn(t *txn.Tx, namespace string, h record.KeyHash, stored []byte) {
 
 func dropKey(t *txn.Tx, h record.KeyHash, k *IdempotencyKey) {
 	if k.UntilMS != 0 {
-		t.ClearTimer(k.UntilMS, record.DutyUserKey, record.TaskRef{Job: record.JobID(h)})
+		t.ClearTimer(k.UntilMS, record.TimerIdempotencyKey, record.TaskRef{Job: record.JobID(h)})
 	}
 	t.Del(record.KeyUserKey(h))
 }

@@ -20,7 +20,7 @@ func StableID(t *txn.Tx, origin record.JobID, name string, path ...uint64) (reco
 		numbers = record.BigEndian.AppendUint64(numbers, n)
 	}
 	id := job.DerivedID(int64(record.BigEndian.Uint64(origin[:])>>16)+1, string(origin[:]), name, string(numbers))
-	return id, t.M.RecentIDs.IsNew(id) || t.Job(id) == nil
+	return id, t.Env.RecentIDs.IsNew(id) || t.Job(id) == nil
 }
 
 // StableIDIn is StableID for a job that belongs to the current run of j. It also reports false if j's

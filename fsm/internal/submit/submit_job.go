@@ -40,7 +40,7 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	if c.Key != "" && !refusal.ValidName(c.Key) {
 		return txn.Reject(refusal.CodeInvalid, "the idempotency key is at most 255 bytes without control characters")
 	}
-	hash := t.M.GraphHash(c.Graph)
+	hash := t.Env.GraphHash(c.Graph)
 	if a, done := answerDuplicate(t, id, hash, c); done {
 		return a
 	}
@@ -78,20 +78,20 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 			c.Graph, graph, hash = r.Encoded, r.Graph, r.Hash
 		}
 	}
-	plan := t.M.Plans.Get(job.PlanKey{Graph: hash, Namespace: c.Namespace})
+	plan := t.Env.Plans.Get(job.PlanKey{Graph: hash, Namespace: c.Namespace})
 	if plan == nil { // a cached plan means that the graph's names are registered
-		if r := t.M.CheckNames(c.Namespace, job.QueuesOf(graph), job.KindsOf(graph)); r != nil {
+		if r := t.Env.CheckNames(c.Namespace, job.QueuesOf(graph), job.KindsOf(graph)); r != nil {
 			return txn.Answer{Refusal: r}
 		}
 	}
 
-	if a, done := t.M.Hooks.Admit(t, id, c, opts, from); done {
+	if a, done := t.Env.Hooks.Admit(t, id, c, opts, from); done {
 		return a
 	}
 
 	t.Refer(hash, c.Graph)
 	if plan == nil {
-		plan = t.M.NewPlan(job.PlanKey{Graph: hash, Namespace: c.Namespace}, graph, c.Graph)
+		plan = t.Env.NewPlan(job.PlanKey{Graph: hash, Namespace: c.Namespace}, graph, c.Graph)
 	}
 	// Copy the key and the options: they may point into the log entry, which the job outlives.
 	j := &job.Job{
@@ -112,16 +112,16 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	if len(graph.FunctionSteps()) > 0 {
 		txn.NoteNewFunction(j)
 	}
-	t.M.Jobs[id] = j
-	t.M.RecentIDs.Add(id)
+	t.Env.Jobs[id] = j
+	t.Env.RecentIDs.Add(id)
 	t.Jobs = append(t.Jobs, j)
 	t.Loaded = append(t.Loaded, j)
 	payload.SetInput(t, j, input)
 	payload.Claim(t, input, j)
 	storeKey(t, c, hash, graph.Name, id)
-	t.M.State.JobsSubmitted++
+	t.Env.State.JobsSubmitted++
 	t.MarkChanged(j)
-	t.M.Hooks.JobCreated(t, j)
+	t.Env.Hooks.JobCreated(t, j)
 	workflow.InheritPlace(t, j)
 	workflow.Start(t, j)
 	return txn.Answer{Job: id, State: j.State}

@@ -22,7 +22,7 @@ const optionTimeout protowire.Number = 12
 
 // resolveDefaults returns what the defaults change in a submission, or nil if they change nothing.
 func resolveDefaults(t *txn.Tx, namespace string, hash record.GraphHash, g *dag.Graph, opts *fsmpb.JobOptions) *txn.ResolvedDefaults {
-	m := t.M
+	m := t.Env
 	d := m.Declarations()
 	if !d.Any() {
 		return nil

@@ -40,7 +40,7 @@ const (
 func (t *Tx) Spend(cost int) {
 	t.Cost += cost
 	t.Op.spend(cost)
-	t.M.Did.Charged += cost
+	t.Env.EntryWork.Charged += cost
 }
 
 // SpendJob charges for an operation that affects every step of a job.

@@ -35,7 +35,7 @@ func (t *Tx) DropJobData(j *job.Job) {
 	before := t.workSoFar()
 	prefix := record.KeyData(j.ID, 0)[:1+len(j.ID)]
 	if t.mayDropKeys(j) && t.dropStoredKeys(prefix) {
-		t.M.Did.Visits += t.M.Writes.DeleteBuffered(prefix)
+		t.Env.EntryWork.Visits += t.Env.Writes.DeleteBuffered(prefix)
 	} else {
 		t.DropPrefix(prefix)
 	}
@@ -44,7 +44,7 @@ func (t *Tx) DropJobData(j *job.Job) {
 }
 
 // workSoFar estimates the entry's work in microseconds. An obsolete key costs less than one.
-func (t *Tx) workSoFar() int { return t.M.Did.Micros() + t.M.Did.Skipped }
+func (t *Tx) workSoFar() int { return t.Env.EntryWork.Micros() + t.Env.EntryWork.Skipped }
 
 // mayDropKeys reports whether to try a scan. That of a large map could pass millions of tombstones
 // before it finds too many keys.

@@ -41,7 +41,7 @@ type memory struct {
 	timers       timerQueues
 	Tx           *Tx
 	Writes       store.Buffer                   // the write buffer of Tx; empty if Tx is nil
-	Did          meter.Work                     // the work done since the current entry began
+	EntryWork    meter.Work                     // the work done since the current entry began
 	tasks        map[record.TaskRef]*taskRecord // shared with Tx; between transactions it holds runningTasks
 	runningTasks []*taskRecord                  // records of running tasks, kept between transactions
 	checkedTasks []*taskRecord                  // all records of the last transaction, with Options.CheckInvariants
@@ -67,7 +67,7 @@ func (m *Env) ResetMemory() {
 		ranges: make(map[record.TaskRef][]*LeaseRange), timers: newTimerQueues(),
 		Jobs: make(map[record.JobID]*job.Job), Caches: NewCaches(&m.Opts),
 	}
-	m.Dispatcher = dispatch.New(&m.State, &m.Names, &m.Did)
+	m.Dispatcher = dispatch.New(&m.State, &m.Names, &m.EntryWork)
 }
 
 // BeginTx starts a new transaction, m.Tx.
@@ -75,7 +75,7 @@ func (m *Env) BeginTx() {
 	if m.tasks == nil {
 		m.tasks = make(map[record.TaskRef]*taskRecord)
 	}
-	t := &Tx{M: m, BaseIndex: m.State.Index}
+	t := &Tx{Env: m, BaseIndex: m.State.Index}
 	t.tasks, t.taskList, t.inheritedTasks = m.tasks, m.runningTasks, len(m.runningTasks)
 	m.Tx = t
 }

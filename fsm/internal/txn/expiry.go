@@ -22,16 +22,16 @@ const (
 // firstUrgent returns when the elapsed-time timers need an entry of their own. The earliest is due
 // at first.
 func (t *Tx) firstUrgent(first int64) int64 {
-	if !t.M.Opts.LazyExpiry {
+	if !t.Env.Opts.LazyExpiry {
 		return first
 	}
 	latest := first + maxExpiryDelayMS
-	timers := t.M.timers.elapsed
+	timers := t.Env.timers.elapsed
 	n := 0
 	for item := range timers.Items.All() {
 		n++
 		x := timerOf(item, record.TagTimer)
-		onlyDeletes := x.Kind == record.DutyPurge || x.Kind == record.DutyUserKey
+		onlyDeletes := x.Kind == record.TimerPurgeJob || x.Kind == record.TimerIdempotencyKey
 		nextIsUnknown := timers.HasMore && n == timers.Items.Len()
 		if !onlyDeletes || nextIsUnknown || n == maxDelayedExpiries || x.Due >= latest {
 			return min(x.Due, latest)
@@ -44,8 +44,8 @@ func (t *Tx) firstUrgent(first int64) int64 {
 // whose job has to be read from the store. It returns no timer twice, because jobs that cannot be
 // preloaded would otherwise be read again for each timer.
 func (t *Tx) UpcomingPurges(x Timer) (items []window.Item) {
-	timers := &t.M.timers
-	if x.Kind != record.DutyPurge || !window.Less(timers.preloaded, x.item()) || t.M.Jobs[x.Ref.Job] != nil {
+	timers := &t.Env.timers
+	if x.Kind != record.TimerPurgeJob || !window.Less(timers.preloaded, x.item()) || t.Env.Jobs[x.Ref.Job] != nil {
 		return nil
 	}
 	n := 0
@@ -55,7 +55,7 @@ func (t *Tx) UpcomingPurges(x Timer) (items []window.Item) {
 		if n > maxPreloadedPurges || next.Due > t.Now+preloadAheadMS {
 			break
 		}
-		if next.Kind == record.DutyPurge {
+		if next.Kind == record.TimerPurgeJob {
 			items = append(items, item)
 			timers.preloaded = item
 		}

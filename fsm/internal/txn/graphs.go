@@ -92,7 +92,7 @@ func (m *Env) PlanOf(r job.Reader, h record.GraphHash, namespace string) *job.Pl
 // exist yet.
 func (m *Env) NewPlan(key job.PlanKey, g *dag.Graph, encoded []byte) *job.Plan {
 	key.Namespace = strings.Clone(key.Namespace) // names live forever, and must not keep a log entry alive
-	m.Did.Steps += g.Len()
+	m.EntryWork.Steps += g.Len()
 	p := &job.Plan{Namespace: key.Namespace, Graph: g, Steps: make([]job.StepPlan, g.Len())}
 	for i := range p.Steps {
 		s := g.Step(dag.StepID(i))
@@ -138,18 +138,18 @@ func (m *Env) GraphHash(graph []byte) record.GraphHash {
 
 // Graph decodes a submitted graph b whose hash is h, or returns it from the cache.
 func (t *Tx) Graph(h record.GraphHash, b []byte) (*dag.Graph, error) {
-	if g := t.M.decoded.Get(h); g != nil {
+	if g := t.Env.decoded.Get(h); g != nil {
 		return g, nil
 	}
 	g, err := dag.Decode(b)
 	if err == nil && !t.Since(meta.Version) {
-		err = g.ForVersion(t.M.State.Version, b)
+		err = g.ForVersion(t.Env.State.Version, b)
 	}
 	if err != nil {
 		return nil, t.GraphError(err)
 	}
-	t.M.decoded.Put(h, g, GraphBytes(g, b))
-	t.M.Did.Steps += g.Len()
+	t.Env.decoded.Put(h, g, GraphBytes(g, b))
+	t.Env.EntryWork.Steps += g.Len()
 	return g, nil
 }
 

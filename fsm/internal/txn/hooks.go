@@ -15,7 +15,7 @@ type Hooks interface {
 	// Run applies a command. known is false if this binary does not support its kind.
 	Run(t *Tx, c *fsmpb.Command) (a Answer, known bool)
 	// Fire runs a timer that is due.
-	Fire(t *Tx, d record.Duty, ref record.TaskRef)
+	Fire(t *Tx, d record.TimerKind, ref record.TaskRef)
 	// Flush writes the changes that features hold in memory.
 	Flush(t *Tx)
 	// WallSetBack is called when an entry's wall time is earlier than that of the previous entry.
@@ -26,9 +26,9 @@ type Hooks interface {
 	Recount(t *Tx)
 	// DescribeTimer returns the name of a timer kind, as incidents store it, and what such a
 	// timer's Ref refers to.
-	DescribeTimer(d record.Duty) (name string, owner TimerOwner)
+	DescribeTimer(d record.TimerKind) (name string, owner TimerOwner)
 	// TimerSubject describes, for an incident, the subject of a timer that belongs to no job.
-	TimerSubject(t *Tx, d record.Duty, ref record.TaskRef) string
+	TimerSubject(t *Tx, d record.TimerKind, ref record.TaskRef) string
 
 	// Admit decides whether a valid submission creates a job, before anything is stored. If done is
 	// true, the answer is final and no job is created.

@@ -11,23 +11,23 @@ import (
 // Job loads a job for reading and writing, with its plan. It returns nil if there is no such job.
 func (t *Tx) Job(id record.JobID) *job.Job {
 	t.Op.countLookup(1)
-	j := t.M.Jobs[id]
+	j := t.Env.Jobs[id]
 	if j == nil {
 		j = job.ReadJob(t, id)
 		if j == nil {
 			return nil
 		}
-		t.M.Jobs[id] = j
+		t.Env.Jobs[id] = j
 		t.Loaded = append(t.Loaded, j)
-		t.M.Did.Steps += len(j.Steps)
+		t.Env.EntryWork.Steps += len(j.Steps)
 	}
 	if j.Purged {
 		return nil
 	}
 	t.Op.LastJob = id
 	if j.Plan == nil {
-		j.Plan = t.M.PlanOf(t, j.Graph, j.Namespace)
-		j.PinID = PinIDOf(&t.M.Names, j)
+		j.Plan = t.Env.PlanOf(t, j.Graph, j.Namespace)
+		j.PinID = PinIDOf(&t.Env.Names, j)
 	}
 	if !j.Listed {
 		j.Listed = true
@@ -99,8 +99,8 @@ func (t *Tx) History(j *job.Job) []dag.StepHistory {
 	return j.History(t, j.Plan.Graph)
 }
 
-// SetUndoing writes a job's compensation record, and indexes the compensation if it is stuck.
-func (t *Tx) SetUndoing(id record.JobID, u *job.Compensation) {
+// SetCompensation writes a job's compensation record, and indexes the compensation if it is stuck.
+func (t *Tx) SetCompensation(id record.JobID, u *job.Compensation) {
 	t.Set(record.KeyData(id, record.PartUndo), u.Encode())
 	if u.State == job.CompensationStuck && t.Since(meta.VersionKeepUnsettled) {
 		by := u.By
@@ -110,7 +110,7 @@ func (t *Tx) SetUndoing(id record.JobID, u *job.Compensation) {
 
 // SourceFor returns a Source that reads a job's values through r. Precondition: j.Plan is set.
 func (t *Tx) SourceFor(j *job.Job, r job.Reader) job.Source {
-	return job.Source{InlineValues: j.InlineValues, R: r, ID: j.ID, Graph: j.Plan.Graph, Work: &t.M.Did, Values: t.M.Values}
+	return job.Source{InlineValues: j.InlineValues, R: r, ID: j.ID, Graph: j.Plan.Graph, Work: &t.Env.EntryWork, Values: t.Env.Values}
 }
 
 // EntryMemo returns the job's memo for the current entry, and discards that of an earlier one.

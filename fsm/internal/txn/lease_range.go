@@ -128,8 +128,8 @@ func (m *Env) RemoveRange(x *LeaseRange) {
 // SplitRange replaces a range by individual tasks and leases, as if its items had been granted one
 // by one.
 func (t *Tx) SplitRange(x *LeaseRange) {
-	t.M.RemoveRange(x)
-	t.M.Did.Visits += x.Len()
+	t.Env.RemoveRange(x)
+	t.Env.EntryWork.Visits += x.Len()
 	for i := range x.Cursors {
 		l := x.lease(i)
 		x.Session.AdoptLease(x.FenceOf(i), l)
@@ -143,7 +143,7 @@ func (t *Tx) SplitRange(x *LeaseRange) {
 
 // splitStepRanges splits all ranges of a map.
 func (t *Tx) splitStepRanges(id record.JobID, step uint32) {
-	for _, x := range slices.Clone(t.M.ranges[record.TaskRef{Job: id, Step: step}]) {
+	for _, x := range slices.Clone(t.Env.ranges[record.TaskRef{Job: id, Step: step}]) {
 		t.SplitRange(x)
 	}
 }
@@ -153,7 +153,7 @@ func (t *Tx) SplitRanges(f func(*LeaseRange) bool) {
 	var all []*LeaseRange
 	// Order-independent: each range becomes its own leases and task records, at no cost to the
 	// budget.
-	for _, of := range t.M.ranges {
+	for _, of := range t.Env.ranges {
 		for _, x := range of {
 			if f(x) {
 				all = append(all, x)

@@ -16,10 +16,10 @@ import (
 // sample returns the sample in which to count a task's attempts, or nil if the task has no meter or
 // the current entry is not sampled.
 func (t *Tx) sample(sp *job.StepPlan, ref record.TaskRef) *meter.Sample {
-	if sp.Meter == nil || !t.M.Meters.Counts(t.Index) {
+	if sp.Meter == nil || !t.Env.Meters.Counts(t.Index) {
 		return nil
 	}
-	return t.M.Meters.SampleAt(meterOf(sp, ref), t.Wall)
+	return t.Env.Meters.SampleAt(meterOf(sp, ref), t.Wall)
 }
 
 func meterOf(sp *job.StepPlan, ref record.TaskRef) *meter.Meter {
@@ -85,9 +85,9 @@ func (t *Tx) MeterRecovery(j *job.Job, ref record.TaskRef, tk *job.Task) {
 
 // MeterError notes the error of a failed attempt, so that a node can say when it first saw it.
 func (t *Tx) MeterError(j *job.Job, e *fsmpb.Error) {
-	if t.M.Meters.Counts(t.Index) {
-		group := meter.ErrorGroup{Namespace: j.Plan.Namespace, ID: job.ErrorGroup(e, t.M.State.Version)}
-		t.M.Meters.AddError(group, t.Wall)
+	if t.Env.Meters.Counts(t.Index) {
+		group := meter.ErrorGroup{Namespace: j.Plan.Namespace, ID: job.ErrorGroup(e, t.Env.State.Version)}
+		t.Env.Meters.AddError(group, t.Wall)
 	}
 }
 
@@ -98,7 +98,7 @@ func (t *Tx) MeterError(j *job.Job, e *fsmpb.Error) {
 // An attached child does not count: its parent either handles its failure, or fails and counts
 // itself. Nor does a compensation. Precondition: the job's parent has been notified.
 func (t *Tx) MeterJobEnd(j *job.Job) {
-	if !t.M.Meters.Counts(t.Index) || j.State == record.JobCanceled || len(j.Opts.UndoOf) > 0 || t.hasAttachedParent(j) {
+	if !t.Env.Meters.Counts(t.Index) || j.State == record.JobCanceled || len(j.Opts.UndoOf) > 0 || t.hasAttachedParent(j) {
 		return
 	}
 	// An operator's tries at repairing one job are not several failed jobs.
@@ -106,8 +106,8 @@ func (t *Tx) MeterJobEnd(j *job.Job) {
 	if retried && j.State == record.JobFailure {
 		return
 	}
-	m := t.M.JobMeters.Of(meter.Route{Namespace: j.Plan.Namespace, Task: j.Plan.Graph.Name})
-	s := t.M.JobMeters.SampleAt(m, t.Wall)
+	m := t.Env.JobMeters.Of(meter.Route{Namespace: j.Plan.Namespace, Task: j.Plan.Graph.Name})
+	s := t.Env.JobMeters.SampleAt(m, t.Wall)
 	lifeMS := uint64(max(j.FinishedMS-j.CreatedMS, 0))
 	if j.State == record.JobSuccess {
 		s.Succeeded++
@@ -128,7 +128,7 @@ func (t *Tx) hasAttachedParent(j *job.Job) bool {
 	if !isChild {
 		return false
 	}
-	parent := t.M.Jobs[at.Job]
+	parent := t.Env.Jobs[at.Job]
 	if parent == nil || parent.Plan == nil || int(at.Step) >= len(parent.Plan.Steps) {
 		return false
 	}
@@ -154,11 +154,11 @@ const minPermanentStreak = 30
 func (t *Tx) MeterWorkerFailure(j *job.Job, s *dispatch.Session, l *dispatch.Lease, permanent bool) {
 	m := meterOf(&j.Plan.Steps[l.Ref.Step], l.Ref)
 	i := slices.IndexFunc(s.Failures, func(f dispatch.Failures) bool { return f.Kind == l.Kind })
-	if m == nil || i < 0 || !t.M.Meters.Counts(t.Index) {
+	if m == nil || i < 0 || !t.Env.Meters.Counts(t.Index) {
 		return
 	}
 	if !permanent || s.Failures[i].Count >= minPermanentStreak {
-		t.M.Meters.AddToStreak(m, s.ID, l.Kind, s.Failures[i].FirstMS, meter.Span{StartMS: l.GrantedMS, EndMS: t.Now})
+		t.Env.Meters.AddToStreak(m, s.ID, l.Kind, s.Failures[i].FirstMS, meter.Span{StartMS: l.GrantedMS, EndMS: t.Now})
 	}
 }
 

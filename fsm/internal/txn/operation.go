@@ -36,11 +36,11 @@ type Site struct {
 // operation is the operation in progress.
 type operation struct {
 	Site
-	TimerKind    record.Duty    // set in PhaseTimer
-	Lane         *dispatch.Lane // set in PhaseGrant
-	GrantsBefore int            // set in PhaseGrant: the entry's GrantCount before this grant
-	Focus        record.JobID   // the current job of an operation that handles several
-	LastJob      record.JobID   // the job that Tx.Job returned last
+	TimerKind    record.TimerKind // set in PhaseTimer
+	Lane         *dispatch.Lane   // set in PhaseGrant
+	GrantsBefore int              // set in PhaseGrant: the entry's GrantCount before this grant
+	Focus        record.JobID     // the current job of an operation that handles several
+	LastJob      record.JobID     // the job that Tx.Job returned last
 
 	Quarantining *job.Job // the job being quarantined, or nil
 	Part         string   // the current part of that quarantine, or ""
@@ -81,7 +81,7 @@ func (t *Tx) EnterGrant(l *dispatch.Lane, head window.Item) *job.Job {
 
 // LeaveGrant ends the operation that EnterGrant started.
 func (t *Tx) LeaveGrant() {
-	if t.M.Opts.AfterOperation != nil {
+	if t.Env.Opts.AfterOperation != nil {
 		t.AfterOperation("dispatch", t.Op.Ref.Job)
 	}
 	t.Op.Site = Site{}
@@ -111,7 +111,7 @@ func (t *Tx) AfterOperation(what string, id record.JobID) {
 		workflow = j.Plan.Graph.Name
 	}
 	t.Op = op
-	t.M.Opts.AfterOperation(what, id, workflow)
+	t.Env.Opts.AfterOperation(what, id, workflow)
 }
 
 // DescribeCommand returns the name of a command and the job that it names, if any.

@@ -122,12 +122,12 @@ func (m *Env) isReadAgain(k recentKey) bool {
 // InMemory returns the value of a key of job data if that needs no lookup in the store, and otherwise
 // nil. Replicas differ in that, so the entry's effect must not depend on it.
 func (t *Tx) InMemory(key []byte) []byte {
-	if c := t.M.Writes.Find(key); c != nil {
+	if c := t.Env.Writes.Find(key); c != nil {
 		return c.Value
 	}
 	if t.isDropped(key) {
 		return nil
 	}
-	value, _ := t.M.known(key)
+	value, _ := t.Env.known(key)
 	return value
 }

@@ -81,7 +81,7 @@ func (t *Tx) BeginQuarantinePart(id record.JobID, part string) bool {
 	if slices.Contains(t.Recovery.Find(t.Op.Site).Omit, part) {
 		return false
 	}
-	if t.M.Opts.AfterOperation != nil {
+	if t.Env.Opts.AfterOperation != nil {
 		t.AfterOperation("quarantine: "+part, id)
 	}
 	return true

@@ -38,7 +38,7 @@ func (t *Tx) Task(j *job.Job, ref record.TaskRef) *job.Task {
 // loadTask returns the record of a map or fold task, or nil. If the task is in a lease range, it
 // splits the range.
 func (t *Tx) loadTask(ref record.TaskRef) *taskRecord {
-	if x := t.M.RangeOf(ref); x != nil {
+	if x := t.Env.RangeOf(ref); x != nil {
 		t.SplitRange(x)
 	}
 	h, ok := t.tasks[ref]
@@ -144,7 +144,7 @@ type dirtyLease struct {
 // SaveLease marks a new or changed lease as dirty, so that the next commit writes it. Most leases
 // end before that, and are never written.
 func (t *Tx) SaveLease(session uint64, f record.Fence, l *dispatch.Lease) {
-	t.M.Did.KeysWritten++
+	t.Env.EntryWork.KeysWritten++
 	if l.MarkDirty() {
 		t.dirtyLeases = append(t.dirtyLeases, dirtyLease{l, session, f})
 	}

@@ -54,7 +54,7 @@ const (
 // Timer is a stored timer. All its fields are encoded in its key.
 type Timer struct {
 	Due  int64 // unix ms; 0 for a held timer
-	Kind record.Duty
+	Kind record.TimerKind
 	Ref  record.TaskRef // its subject; the meaning depends on Kind
 	Tag  byte           // record.TagTimer, record.TagWall if Due is a wall time, or record.TagHeld
 }
@@ -78,7 +78,7 @@ func (x Timer) item() window.Item {
 }
 
 func timerOf(i window.Item, tag byte) Timer {
-	return Timer{int64(i.Major), record.Duty(i.Minor), i.Ref, tag}
+	return Timer{int64(i.Major), record.TimerKind(i.Minor), i.Ref, tag}
 }
 
 // TimerOwner says what the Ref of a timer refers to.
@@ -117,12 +117,12 @@ func (q *timerQueues) of(tag byte) *window.Window {
 
 // SetTimer sets a timer of kind d for an elapsed time. If that time has already come, the timer
 // fires in the next entry.
-func (t *Tx) SetTimer(due int64, d record.Duty, ref record.TaskRef) {
+func (t *Tx) SetTimer(due int64, d record.TimerKind, ref record.TaskRef) {
 	t.addTimer(Timer{due, d, ref, record.TagTimer})
 }
 
 // SetWallTimer is SetTimer for a wall time.
-func (t *Tx) SetWallTimer(due int64, d record.Duty, ref record.TaskRef) {
+func (t *Tx) SetWallTimer(due int64, d record.TimerKind, ref record.TaskRef) {
 	x := Timer{due, d, ref, record.TagTimer}
 	if t.Since(meta.VersionTwoClocks) {
 		x.Tag = record.TagWall
@@ -131,43 +131,43 @@ func (t *Tx) SetWallTimer(due int64, d record.Duty, ref record.TaskRef) {
 }
 
 // DiskPaused reports whether work that needs disk space must wait; see HoldTimer.
-func (t *Tx) DiskPaused() bool { return t.M.State.DiskPaused() }
+func (t *Tx) DiskPaused() bool { return t.Env.State.DiskPaused() }
 
 // HoldTimer sets a timer of kind d that fires when the disk pause has ended. Work that waits this
 // way costs neither log entries nor writes, however long the pause lasts.
-func (t *Tx) HoldTimer(d record.Duty, ref record.TaskRef) {
+func (t *Tx) HoldTimer(d record.TimerKind, ref record.TaskRef) {
 	t.addTimer(Timer{0, d, ref, record.TagHeld})
 }
 
 // ClearHeldTimer removes a timer that HoldTimer has set, if it still exists.
-func (t *Tx) ClearHeldTimer(d record.Duty, ref record.TaskRef) {
+func (t *Tx) ClearHeldTimer(d record.TimerKind, ref record.TaskRef) {
 	t.DropTimer(Timer{0, d, ref, record.TagHeld})
 }
 
 func (t *Tx) addTimer(x Timer) {
 	t.Set(x.Key(), nil)
-	t.M.timers.of(x.Tag).Push(x.item())
+	t.Env.timers.of(x.Tag).Push(x.item())
 }
 
 // SetTimerSoon sets a timer of kind d that is due in 1 ms, unless the same timer exists, and
 // returns the due time.
-func (t *Tx) SetTimerSoon(d record.Duty, ref record.TaskRef) (due int64) {
+func (t *Tx) SetTimerSoon(d record.TimerKind, ref record.TaskRef) (due int64) {
 	x := Timer{t.Now + 1, d, ref, record.TagTimer}
 	if key := x.Key(); t.Get(key) == nil {
 		t.SetNew(key, nil) // most are cleared before the next commit, and need no tombstone
-		t.M.timers.elapsed.Push(x.item())
+		t.Env.timers.elapsed.Push(x.item())
 	}
 	return x.Due
 }
 
 // ClearTimer removes a timer that SetTimer has set, if it still exists.
-func (t *Tx) ClearTimer(due int64, d record.Duty, ref record.TaskRef) {
+func (t *Tx) ClearTimer(due int64, d record.TimerKind, ref record.TaskRef) {
 	t.DropTimer(Timer{due, d, ref, record.TagTimer})
 }
 
 // ClearWallTimer removes a timer that SetWallTimer has set, whether before or after
 // VersionTwoClocks.
-func (t *Tx) ClearWallTimer(due int64, d record.Duty, ref record.TaskRef) {
+func (t *Tx) ClearWallTimer(due int64, d record.TimerKind, ref record.TaskRef) {
 	t.ClearTimer(due, d, ref)
 	if t.Since(meta.VersionTwoClocks) {
 		t.DropTimer(Timer{due, d, ref, record.TagWall})
@@ -177,7 +177,7 @@ func (t *Tx) ClearWallTimer(due int64, d record.Duty, ref record.TaskRef) {
 // DropTimer removes a timer, if it still exists.
 func (t *Tx) DropTimer(x Timer) {
 	t.Del(x.Key())
-	t.M.timers.of(x.Tag).Remove(x.item())
+	t.Env.timers.of(x.Tag).Remove(x.item())
 }
 
 // DueTimer returns the most overdue timer of both clocks, or else a held timer that may fire. ok is
@@ -208,7 +208,7 @@ func (t *Tx) NextDue() (due int64) {
 		due = t.firstUrgent(x.Due)
 	}
 	if w, ok := t.firstTimer(record.TagWall); ok {
-		due = meta.Earliest(due, max(1, t.M.State.Elapsed(w.Due)))
+		due = meta.Earliest(due, max(1, t.Env.State.Elapsed(w.Due)))
 	}
 	if _, ok := t.releasedTimer(); ok {
 		due = meta.Earliest(due, max(1, t.Now))
@@ -218,7 +218,7 @@ func (t *Tx) NextDue() (due int64) {
 
 // firstTimer returns the earliest timer of one key range.
 func (t *Tx) firstTimer(tag byte) (Timer, bool) {
-	first, ok := t.M.timers.of(tag).First(func(after window.Item, n int) (items []window.Item) {
+	first, ok := t.Env.timers.of(tag).First(func(after window.Item, n int) (items []window.Item) {
 		key := timerOf(after, tag).Key()
 		t.AscendUncharged(append(key, 0), []byte{key[0] + 1}, n, func(k, _ []byte) { items = append(items, ParseTimer(k).item()) })
 		return items
@@ -241,7 +241,7 @@ type promptTimers struct {
 
 // SetPromptTimer sets a timer of kind d that fires right after the current command or timer.
 // Outside WithPromptTimers, or if the budget is spent, it fires in 1 ms.
-func (t *Tx) SetPromptTimer(d record.Duty, ref record.TaskRef) {
+func (t *Tx) SetPromptTimer(d record.TimerKind, ref record.TaskRef) {
 	due := t.SetTimerSoon(d, ref)
 	if t.prompt.active {
 		t.prompt.list = append(t.prompt.list, Timer{due, d, ref, record.TagTimer})
@@ -260,7 +260,7 @@ func (t *Tx) WithPromptTimers(op func()) {
 		if x := t.prompt.list[n]; t.Get(x.Key()) != nil {
 			t.DropTimer(x)
 			t.Spend(2 * KeyCost)
-			t.M.Hooks.Fire(t, x.Kind, x.Ref)
+			t.Env.Hooks.Fire(t, x.Kind, x.Ref)
 		}
 	}
 	t.prompt = promptTimers{}
@@ -278,5 +278,5 @@ func (t *Tx) WithPromptTimers(op func()) {
 
 // DeferToNextEntry sets the timer that resumes a job's deferred work in the next entry.
 func (t *Tx) DeferToNextEntry(j *job.Job) {
-	t.SetTimerSoon(record.DutyBegin, record.TaskRef{Job: j.ID})
+	t.SetTimerSoon(record.TimerDeferredSteps, record.TaskRef{Job: j.ID})
 }

@@ -13,12 +13,12 @@ import (
 // Tx is a transaction: the state between two commits, which may span several log entries. Reads see
 // the store, overlaid by the write buffer and by the decoded records in memory.
 type Tx struct {
-	M              *Env
+	Env            *Env
 	ResultReturned bool                            // Apply has returned Result, so it must not be modified
 	BaseIndex      uint64                          // the applied index when the transaction began
 	refs           map[record.GraphHash]*graphRefs // graph reference counts that were loaded; may be nil
 	refList        []*graphRefs                    // the values of refs, in load order
-	Work           int                             // work of this entry's timers; see MaxTimerWork
+	TimerWork      int                             // work of this entry's timers; see MaxTimerWork
 	Cost           int                             // spent by this entry; see EntryBudget
 	Jobs           []*job.Job                      // the jobs that the transaction has accessed
 	Loaded         []*job.Job                      // those of Jobs that it added to the cache
@@ -59,11 +59,11 @@ type LogEntry struct {
 }
 
 // Since reports whether the cluster is at version v or later.
-func (t *Tx) Since(v uint32) bool { return t.M.State.Version >= v }
+func (t *Tx) Since(v uint32) bool { return t.Env.State.Version >= v }
 
 // NextSeq returns a new sequence number, which sorts after every task in every lane. Its upper bits
 // are the time in milliseconds (meta.SeqTimeMS), so a task needs no field for its age.
-func (t *Tx) NextSeq() uint64 { return t.M.State.AdvanceSeq() }
+func (t *Tx) NextSeq() uint64 { return t.Env.State.AdvanceSeq() }
 
 // GrantCount returns how many leases this entry has granted.
 func (t *Tx) GrantCount() int { return len(t.Result.Grants) + t.ExtraGrants }
@@ -78,22 +78,22 @@ func (t *Tx) RepairSoon() { t.NeedsRepair = true }
 // Get returns the value of a key, or nil. It sees the write buffer, but not changes to decoded
 // records that have not been flushed to it.
 func (t *Tx) Get(key []byte) []byte {
-	t.M.Did.KeysRead++
-	if c := t.M.Writes.Find(key); c != nil {
+	t.Env.EntryWork.KeysRead++
+	if c := t.Env.Writes.Find(key); c != nil {
 		return c.Value
 	}
 	if t.isDropped(key) {
 		return nil
 	}
-	b, known := t.M.known(key)
+	b, known := t.Env.known(key)
 	if !known {
-		b = t.M.Disk.Get(key)
-		t.M.learn(key, b)
+		b = t.Env.Disk.Get(key)
+		t.Env.learn(key, b)
 		if k, ok := recentKeyOf(key); ok {
-			t.M.remember(k, b)
+			t.Env.remember(k, b)
 		}
 	}
-	t.M.Did.BytesRead += len(b)
+	t.Env.EntryWork.BytesRead += len(b)
 	return b
 }
 
@@ -112,28 +112,28 @@ func (t *Tx) put(key, val []byte, fresh bool) {
 	if val == nil {
 		val = []byte{}
 	}
-	if t.M.floors.length[key[0]] != 0 {
-		t.M.floors.lower(key)
+	if t.Env.floors.length[key[0]] != 0 {
+		t.Env.floors.lower(key)
 	}
-	t.M.Did.KeysWritten++
-	t.M.Did.BytesWritten += len(val)
-	t.M.learn(key, val)
-	t.M.Writes.Set(key, val, fresh)
+	t.Env.EntryWork.KeysWritten++
+	t.Env.EntryWork.BytesWritten += len(val)
+	t.Env.learn(key, val)
+	t.Env.Writes.Set(key, val, fresh)
 }
 
 func (t *Tx) Del(key []byte) {
-	t.M.Did.KeysWritten++
-	t.M.forget(key)
-	t.M.Writes.Delete(key)
+	t.Env.EntryWork.KeysWritten++
+	t.Env.forget(key)
+	t.Env.Writes.Delete(key)
 }
 
 // setFinal is a cheaper Set for use in Flush. The write overrides all earlier changes of the key,
 // but reads before the commit do not see it.
 func (t *Tx) setFinal(key, val []byte) {
-	t.M.Did.KeysWritten++
-	t.M.Did.BytesWritten += len(val)
-	t.M.learn(key, val)
-	t.M.Writes.SetLast(key, val)
+	t.Env.EntryWork.KeysWritten++
+	t.Env.EntryWork.BytesWritten += len(val)
+	t.Env.learn(key, val)
+	t.Env.Writes.SetLast(key, val)
 }
 
 // Scan calls f for every key with a prefix, in order and including the write buffer, until f
@@ -161,11 +161,11 @@ func (t *Tx) Ascend(low, high []byte, limit int, f func(key, val []byte)) {
 
 // AscendUncharged is Ascend for filling a cache, which must not count as work of the operation.
 func (t *Tx) AscendUncharged(low, high []byte, limit int, f func(key, val []byte)) {
-	if t.M.knownEmpty(low, high) {
+	if t.Env.knownEmpty(low, high) {
 		return
 	}
-	own, visits := t.M.Writes.Between(low, high, limit)
-	t.M.Did.Visits += visits
+	own, visits := t.Env.Writes.Between(low, high, limit)
+	t.Env.EntryWork.Visits += visits
 	n := 0
 	emit := func(k, v []byte) bool {
 		f(k, v)
@@ -178,7 +178,7 @@ func (t *Tx) AscendUncharged(low, high []byte, limit int, f func(key, val []byte
 			more = emit([]byte(own[0].Key), own[0].Value)
 			own = own[1:]
 		}
-		if more && t.M.Writes.Find(k) == nil {
+		if more && t.Env.Writes.Find(k) == nil {
 			more = emit(k, v)
 		}
 		return more
@@ -197,25 +197,25 @@ func (t *Tx) scanStored(low, high []byte, f func(key, val []byte) bool) {
 	if t.isDropped(low) {
 		return
 	}
-	d := t.M.Disk
-	d.Work = &t.M.Did
-	skipped := t.M.Did.Skipped
+	d := t.Env.Disk
+	d.Work = &t.Env.EntryWork
+	skipped := t.Env.EntryWork.Skipped
 	d.Scan(low, high, func(k, v []byte) bool {
-		t.M.Did.KeysRead++
-		t.M.Did.BytesRead += len(v)
-		if c := t.M.Writes.Find(k); c != nil && c.Deleted {
+		t.Env.EntryWork.KeysRead++
+		t.Env.EntryWork.BytesRead += len(v)
+		if c := t.Env.Writes.Find(k); c != nil && c.Deleted {
 			return true
 		}
 		return f(k, v)
 	})
-	t.M.Store.NoteSkipped(t.M.Did.Skipped - skipped)
+	t.Env.Store.NoteSkipped(t.Env.EntryWork.Skipped - skipped)
 }
 
 // DropPrefix deletes all keys with a prefix, both stored and buffered, with one range tombstone.
 // Apply commits right after the entry, because reads do not see the tombstone until then. It must
 // not be used for unique keys, which are cached. A prefix of job data must include the job's ID.
 func (t *Tx) DropPrefix(low []byte) {
-	t.M.Did.Visits += t.M.Writes.DeletePrefix(low)
+	t.Env.EntryWork.Visits += t.Env.Writes.DeletePrefix(low)
 }
 
 // NoteDropped records that a job's data was deleted, so that reads stop seeing its stored keys.
@@ -247,7 +247,7 @@ func (t *Tx) isDropped(key []byte) bool {
 
 // PendingKeys estimates how many keys a commit would write.
 func (t *Tx) PendingKeys() int {
-	return len(t.M.Writes.Changes()) + len(t.Jobs) + len(t.taskList) - t.inheritedTasks + len(t.dirtyLeases)
+	return len(t.Env.Writes.Changes()) + len(t.Jobs) + len(t.taskList) - t.inheritedTasks + len(t.dirtyLeases)
 }
 
 // Flush encodes the changed records that are held in memory into the write buffer.
@@ -270,8 +270,8 @@ func (t *Tx) Flush() {
 	}
 	t.flushRanges()
 	t.flushRefs()
-	t.M.Hooks.Flush(t)
-	t.M.Names.Flush(t)
+	t.Env.Hooks.Flush(t)
+	t.Env.Names.Flush(t)
 }
 
 func (t *Tx) flushJob(j *job.Job) {

@@ -43,10 +43,10 @@ func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
 	case refused != nil:
 		return txn.Answer{Refusal: refused}
 	case l == nil:
-		t.M.State.Stale++
+		t.Env.State.Stale++
 		return txn.Reject(refusal.CodeStale, "the lease %s of task %s is no longer valid: stop this attempt", fence, ref)
 	case l.Revoked && l.Cause == job.CauseTimeout:
-		t.M.State.Stale++
+		t.Env.State.Stale++
 		return txn.Reject(refusal.CodeStale, "the attempt of task %s timed out and its lease %s has expired: it can no longer save checkpoints", ref, fence)
 	case l.Revoked:
 		return rejectAfterEnd(t, ref.Job, "save checkpoints")
@@ -94,7 +94,7 @@ func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
 	lease.CancelOtherAttempt(t, ref, tk, fence)
 	tk.Saves, tk.SavedBytes = max(tk.Saves, c.Slot+1), size
 	t.Set(record.KeySaved(ref, c.Slot), s.Encode())
-	t.M.State.Saves++
+	t.Env.State.Saves++
 	t.MarkTask(j, ref, tk)
 	return txn.Answer{Job: j.ID, State: j.State}
 }

@@ -31,7 +31,7 @@ func CompleteItems(t *txn.Tx, c *fsmpb.CompleteItems) txn.Answer {
 		}
 	}
 	fence := record.FenceOf(c.Fence)
-	x := t.M.RangeOf(ref)
+	x := t.Env.RangeOf(ref)
 	startsRange := x != nil && x.Ref == ref && x.Fence == fence
 	if startsRange && x.Session.ID == c.Session && x.Len() == len(c.Results) {
 		return completeRange(t, x, c.Results)
@@ -93,9 +93,9 @@ func ExpandReports(cmds []*fsmpb.Command) []*fsmpb.Command {
 // of CompleteItems, and must have the same effect as completing them one by one.
 func completeRange(t *txn.Tx, x *txn.LeaseRange, results [][]byte) txn.Answer {
 	j, n := t.Job(x.Ref.Job), uint32(x.Len())
-	t.M.RemoveRange(x)
+	t.Env.RemoveRange(x)
 	s := x.Session
-	t.M.RemoveRangeLeases(s, x.Queue, x.Kind, n)
+	t.Env.RemoveRangeLeases(s, x.Queue, x.Kind, n)
 	if x.Stored {
 		for i := range x.Cursors {
 			t.Del(record.KeyTask(x.RefOf(i)))
@@ -111,8 +111,8 @@ func completeRange(t *txn.Tx, x *txn.LeaseRange, results [][]byte) txn.Answer {
 		size += len(doc)
 	}
 	t.Charge(j, uint64(size))
-	t.M.State.Completions += uint64(n)
-	t.M.NoteSuccess(s, x.Queue, x.Kind)
+	t.Env.State.Completions += uint64(n)
+	t.Env.NoteSuccess(s, x.Queue, x.Kind)
 	t.MeterEnd(j, x.Ref, job.EndSuccess, x.GrantedMS, n)
 	t.MarkChanged(j)
 

@@ -44,7 +44,7 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 		return txn.Answer{Refusal: r}
 	}
 	if replies {
-		t.M.Hooks.Reply(t, j, c.Replies)
+		t.Env.Hooks.Reply(t, j, c.Replies)
 	}
 	lease.Drop(t, s, fence, l)
 	tk := t.Task(j, ref)
@@ -57,8 +57,8 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 	payload.DropCheckpoints(t, ref, tk)
 	payload.Claim(t, v, j)
 	t.Charge(j, v.Size())
-	t.M.State.Completions++
-	t.M.NoteSuccess(s, l.Queue, l.Kind)
+	t.Env.State.Completions++
+	t.Env.NoteSuccess(s, l.Queue, l.Kind)
 	t.MeterEnd(j, ref, job.EndSuccess, l.GrantedMS, 1)
 	t.MarkChanged(j)
 	if j.Plan.Steps[ref.Step].Plain() {
@@ -84,7 +84,7 @@ func answerLateResult(t *txn.Tx, ref record.TaskRef, f record.Fence, p *fsmpb.Va
 	if b := j.ResultOf(t, ref); b != nil {
 		if r := job.DecodeResult(b); r.Fence == f {
 			if v, refusal := payload.CheckValue(t, p, ref.Job); refusal == nil && v.Equal(r.Value) {
-				t.M.State.Duplicates++
+				t.Env.State.Duplicates++
 				return txn.Answer{Job: ref.Job, Duplicate: true}
 			}
 		}

@@ -114,7 +114,7 @@ func (v sessionLoss) needsTrial(s *dispatch.Session, f record.Fence, l *dispatch
 // RETRY, marked for a trial if it is near its crash limit. Precondition: the task's crash limit is
 // above 1.
 func retrySuspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, v sessionLoss) {
-	t.M.State.Crashes++
+	t.Env.State.Crashes++
 	limit, convicted := j.CrashLimit(ref), v.culprit != record.Fence{}
 	isolate := !convicted && v.needsTrial(s, f, l, tk.Crashes, limit)
 	e := &fsmpb.Error{Type: "fanfold.WorkerLost", Message: portable.Sprintf("the worker %q was lost", s.Worker)}
@@ -125,7 +125,7 @@ func retrySuspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *di
 		counts = true
 		e.Message = portable.Sprintf("task %s crashed its worker %d times, which is its crash limit; "+
 			"the last time it ran in isolation, on worker %q: see that worker's log",
-			t.M.Names.Kinds[l.Kind].Name, tk.Crashes+1, s.Worker)
+			t.Env.Names.Kinds[l.Kind].Name, tk.Crashes+1, s.Worker)
 	case convicted:
 		e.Message += "; another task crashed it, so this does not count"
 	case tk.Crashes+1 < limit:

@@ -51,24 +51,24 @@ func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, policy *dag.Retry, catch func(*fs
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
 	if c.Crash && t.Since(meta.VersionProcessCrash) {
-		dead := t.M.State.Dead
+		dead := t.Env.State.Dead
 		countProcessCrash(t, j, ref, tk, s, fence, l, TruncateError(t, c.Error))
-		return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
+		return txn.Answer{Job: j.ID, State: j.State, Dead: t.Env.State.Dead > dead}
 	}
 	after := min(c.RetryAfterMs, dag.MaxDurationMS) // the sum must not overflow
 	if waitsPastDeadline(t, j, ref, tk, c) {
 		uncertain.Stopped(t, j, ref, tk)
-		dead := t.M.State.Dead
+		dead := t.Env.State.Dead
 		failAttempt(t, j, ref, tk, s, fence, l, failedAttempt{why: job.EndError, permanent: true, err: &fsmpb.Error{
 			Type: "fanfold.Timeout", Message: "the task asked to wait beyond its retry deadline",
 		}})
-		return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
+		return txn.Answer{Job: j.ID, State: j.State, Dead: t.Env.State.Dead > dead}
 	}
 	if c.Snooze || c.RateLimitedMs > 0 { // a later rejection says nothing about this attempt
 		uncertain.Note(t, j, ref, uncertain.Failed)
 	}
 	if c.Snooze {
-		t.M.State.Snoozes++
+		t.Env.State.Snoozes++
 		if lease.ContinueWithOtherAttempt(t, j, ref, tk, fence) {
 			return txn.Answer{Job: j.ID, State: j.State}
 		}
@@ -93,9 +93,9 @@ func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, policy *dag.Retry, catch func(*fs
 	if c.Timeout {
 		a.why = job.EndTimeout
 	}
-	dead := t.M.State.Dead
+	dead := t.Env.State.Dead
 	failAttempt(t, j, ref, tk, s, fence, l, a)
-	return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
+	return txn.Answer{Job: j.ID, State: j.State, Dead: t.Env.State.Dead > dead}
 }
 
 // failStuck fails an attempt whose handler ignores its timeout. The lease keeps its slot, and its
@@ -104,10 +104,10 @@ func failStuck(t *txn.Tx, ref record.TaskRef, f record.Fence, s *dispatch.Sessio
 	if l.Revoked {
 		return txn.Answer{Job: ref.Job, Duplicate: true}
 	}
-	j, dead := t.Job(ref.Job), t.M.State.Dead
+	j, dead := t.Job(ref.Job), t.Env.State.Dead
 	lease.Revoke(t, ref, f, s, l, job.CauseTimeout, "the handler ignored its timeout")
 	failAttempt(t, j, ref, t.Task(j, ref), s, f, l, failedAttempt{why: job.EndTimeout, err: TruncateError(t, c.Error)})
-	return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
+	return txn.Answer{Job: j.ID, State: j.State, Dead: t.Env.State.Dead > dead}
 }
 
 // waitsPastDeadline reports whether a snooze or a rate limit would delay a task's next attempt
@@ -160,8 +160,8 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	if permanent {
 		lease.CancelOtherAttempt(t, ref, tk, f)
 	}
-	t.M.State.Failures++
-	t.M.NoteFailure(s, l.Kind)
+	t.Env.State.Failures++
+	t.Env.NoteFailure(s, l.Kind)
 	t.MeterWorkerFailure(j, s, l, permanent)
 	t.MeterError(j, a.err)
 	if tk.Attempts > 0 {
@@ -201,7 +201,7 @@ func answerLateFailure(t *txn.Tx, ref record.TaskRef, f record.Fence) txn.Answer
 		tk := t.Task(j, ref)
 		isLastAttempt := tk != nil && tk.Fence == f
 		if isLastAttempt && (tk.State == record.TaskRetry || tk.State == record.TaskDead) {
-			t.M.State.Duplicates++
+			t.Env.State.Duplicates++
 			return txn.Answer{Job: j.ID, Duplicate: true, State: j.State}
 		}
 	}
@@ -222,11 +222,11 @@ func markDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.
 	if workflow.CancelIfJobFailing(t, j, ref, tk) {
 		return
 	}
-	t.M.State.Dead++
+	t.Env.State.Dead++
 	sp := &j.Plan.Steps[ref.Step]
 	if sp.Plain() && sp.Opts.Settled {
 		tk.Session = 0
-		t.M.Hooks.TaskDead(t, j, ref, tk, e)
+		t.Env.Hooks.TaskDead(t, j, ref, tk, e)
 		payload.StoreError(t, j, ref, tk.Fence, e)
 		payload.DropCheckpoints(t, ref, tk)
 		workflow.StepDone(t, j, ref.Step)
@@ -235,7 +235,7 @@ func markDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.
 	tk.SetState(ref, record.TaskDead)
 	tk.Session = 0
 	t.MarkTask(j, ref, tk)
-	t.M.Hooks.TaskDead(t, j, ref, tk, e)
+	t.Env.Hooks.TaskDead(t, j, ref, tk, e)
 	if sp.Plain() {
 		workflow.FailStepOrDefer(t, j, ref)
 		return
@@ -279,7 +279,7 @@ func discardTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsm
 	if workflow.CancelIfJobFailing(t, j, ref, tk) {
 		return
 	}
-	t.M.State.Discards++
+	t.Env.State.Discards++
 	tk.SetState(ref, record.TaskCanceled)
 	tk.Session = 0
 	t.MarkTask(j, ref, tk)
@@ -337,8 +337,8 @@ const maxPauseMS = 24 * 3_600_000
 // 429. The task keeps its position, and the attempt does not count. No task of the same kind and
 // partition is granted for ms milliseconds; of several such pauses, the one that ends last applies.
 func requeueRateLimited(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, f record.Fence, l *dispatch.Lease, ms int64) {
-	t.M.State.RateLimited++
-	t.M.PauseKind(l.Kind, l.Part, t.Now+min(ms, maxPauseMS, dag.MaxDurationMS))
+	t.Env.State.RateLimited++
+	t.Env.PauseKind(l.Kind, l.Part, t.Now+min(ms, maxPauseMS, dag.MaxDurationMS))
 	if lease.ContinueWithOtherAttempt(t, j, ref, tk, f) {
 		return
 	}

@@ -36,7 +36,7 @@ func waitForNewWorker(t *txn.Tx, ref record.TaskRef, h *job.Journal, s *dispatch
 	if x == nil || x.MeantFor == 0 || x.IsNew(s.ID, s.OpenedMS) {
 		return 0
 	}
-	if meant := t.M.Session(x.MeantFor); meant != nil && !meant.Draining {
+	if meant := t.Env.Session(x.MeantFor); meant != nil && !meant.Draining {
 		return functionPollMS
 	}
 	x.MeantFor = 0 // so that retry-now offers it to any worker

@@ -99,7 +99,7 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 			}
 		}
 		lease.AddPending(t, j, sp, -1)
-		g = t.M.TakeTurn(from, g, 0)
+		g = t.Env.TakeTurn(from, g, 0)
 	} else {
 		tk = t.Task(j, ref)
 		var waitMS int64
@@ -112,19 +112,19 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 		case journal != nil && len(journal.Discarded) > 0:
 			waitMS = waitForDiscarded(t, ref, journal)
 		case journal != nil && (journal.Hold != nil || journal.Unexpected):
-			g = t.M.PlaceBy(from, g, offerOrder(journal, jitterSeed(j, ref)))
+			g = t.Env.PlaceBy(from, g, offerOrder(journal, jitterSeed(j, ref)))
 			waitMS = waitForNewWorker(t, ref, journal, g.Session)
 		case tk.AvoidsWorkers():
-			g, waitMS = t.M.PlaceRetry(from, g, tk.Unreachable > 0)
+			g, waitMS = t.Env.PlaceRetry(from, g, tk.Unreachable > 0)
 			if tk.Placement == job.Expedited {
 				waitMS = 0
 			} else if t.Since(meta.VersionTurns) {
 				placement = job.AwaitsWorker
 			}
 		case journal != nil:
-			g = t.M.TakeTurn(from, g, journal.Seen)
+			g = t.Env.TakeTurn(from, g, journal.Seen)
 		default:
-			g = t.M.TakeTurn(from, g, 0)
+			g = t.Env.TakeTurn(from, g, 0)
 		}
 		lease.DequeueTask(t, j, ref, tk)
 		if waitMS > 0 && deferRetry(t, j, ref, tk, waitMS) {
@@ -139,7 +139,7 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 	tk.Session, tk.Fence, tk.Speculative = g.Session.ID, lease.NextFence(t), job.AttemptOwner{}
 	t.MarkTask(j, ref, tk)
 	lease.CountGroupLease(t, j, ref)
-	t.M.Hooks.JobGranted(t, j)
+	t.Env.Hooks.JobGranted(t, j)
 	stream.AttemptStarts(t, j, ref)
 	lease.Create(t, j, ref, tk, job.AttemptOwner{Session: tk.Session, Fence: tk.Fence}, g, from.Partition())
 	lease.WatchForSlowItems(t, j, ref.Step)
@@ -149,7 +149,7 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 	if journal != nil {
 		gr.Journal = job.ReadExcerpt(t, ref, journal, journal.LikelyInMemory(t, ref, tk.Session, t.Now))
 		if journal.SignalWindow > 0 {
-			gr.Journal.Signals = t.M.Hooks.PeekSignals(t, j, int(journal.SignalWindow))
+			gr.Journal.Signals = t.Env.Hooks.PeekSignals(t, j, int(journal.SignalWindow))
 		}
 	}
 	if input == nil {
@@ -198,7 +198,7 @@ var RangesPerPrefetch = uint32(8)
 // reports whether it did. Only prefetched items go into ranges. Items that fill a slot, or that
 // limits or partitions have to count, are granted one by one.
 func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head window.Item, g *dispatch.SlotGroup) bool {
-	if head.Ref.Shard != meta.GroupShard || !t.M.MayGrantRange(q, g) || !t.Since(meta.VersionItems) {
+	if head.Ref.Shard != meta.GroupShard || !t.Env.MayGrantRange(q, g) || !t.Since(meta.VersionItems) {
 		return false
 	}
 	step := head.Ref.Step
@@ -241,12 +241,12 @@ func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head window.Item, g *d
 	lease.CountGroupLease(t, j, x.Ref)
 	group.Held += n - 1
 	t.MarkChanged(j)
-	t.M.Hooks.JobGranted(t, j)
+	t.Env.Hooks.JobGranted(t, j)
 
-	t.M.AddRangeLeases(g, sp.Kind, n)
+	t.Env.AddRangeLeases(g, sp.Kind, n)
 	t.MeterStart(j, x.Ref, 0, n)
-	t.M.State.Grants += uint64(n)
-	t.M.AddRange(x)
+	t.Env.State.Grants += uint64(n)
+	t.Env.AddRange(x)
 	t.NewRanges = append(t.NewRanges, x)
 
 	gr := lease.GrantOf(t, j, x.Ref, x.Task(0))

@@ -40,12 +40,12 @@ func lostTask(j *job.Job, ref record.TaskRef, task string, dead bool) meter.Lost
 
 // file hands the report to the meters.
 func (r *lossReport) file(t *txn.Tx, s *dispatch.Session) {
-	if t.M.Meters.Counts(t.Index) {
+	if t.Env.Meters.Counts(t.Index) {
 		r.Session, r.Namespace, r.Name, r.Version = s.ID, s.Namespace, s.Worker, s.Version
 		r.WallMS, r.SilentMS, r.TTLMS = t.Wall, s.SilenceMS(t.Now), s.TtlMS
 		if s.DrainedMS != 0 {
 			r.GraceMS = max(t.Now-r.SilentMS-s.DrainedMS, 1)
 		}
-		t.M.Meters.AddLost(r.LostWorker)
+		t.Env.Meters.AddLost(r.LostWorker)
 	}
 }

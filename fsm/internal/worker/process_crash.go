@@ -16,7 +16,7 @@ import (
 // that the outcome does not depend on which of the two the kernel kills for memory. The process ran
 // no other task, so there is nothing to isolate. The lease has been dropped.
 func countProcessCrash(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, e *fsmpb.Error) {
-	t.M.State.Crashes++
+	t.Env.State.Crashes++
 	fatal := tk.Crashes+1 >= j.CrashLimit(ref)
 	if fatal {
 		lease.CancelOtherAttempt(t, ref, tk, f)

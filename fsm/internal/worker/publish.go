@@ -40,7 +40,7 @@ const (
 // If repeated: the same values are stored again.
 func TellJob(t *txn.Tx, c *fsmpb.TellJob) txn.Answer {
 	ref, fence, _, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
-	if r := txn.RequireVersion(t, meta.VersionSteer, "job attributes and views need"); r != nil {
+	if r := txn.RequireVersion(t, meta.VersionManageJobs, "job attributes and views need"); r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	if refused != nil {
@@ -107,7 +107,7 @@ func rejectLostLease(t *txn.Tx, ref record.TaskRef, f record.Fence, l *dispatch.
 	if l != nil && l.Cause != job.CauseTimeout {
 		return rejectAfterEnd(t, ref.Job, action)
 	}
-	t.M.State.Stale++
+	t.Env.State.Stale++
 	return txn.Reject(refusal.CodeStale, "the lease %s of task %s is no longer valid: stop this attempt", f, ref)
 }
 

@@ -26,11 +26,11 @@ func FindReported(t *txn.Tx, id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (re
 // leaseOf returns the session and lease that a report names, or nils. It splits the lease range
 // that contains the task, if there is one.
 func leaseOf(t *txn.Tx, id uint64, f record.Fence, ref record.TaskRef) (*dispatch.Session, *dispatch.Lease) {
-	s := t.M.Session(id)
+	s := t.Env.Session(id)
 	if s == nil {
 		return nil, nil
 	}
-	if x := t.M.RangeOf(ref); x != nil {
+	if x := t.Env.RangeOf(ref); x != nil {
 		t.SplitRange(x)
 	}
 	if l := s.Lease(f); l != nil && l.Ref == ref {
@@ -41,7 +41,7 @@ func leaseOf(t *txn.Tx, id uint64, f record.Fence, ref record.TaskRef) (*dispatc
 
 // RejectStale counts and refuses a report whose lease is no longer valid.
 func RejectStale(t *txn.Tx, ref record.TaskRef, f record.Fence) txn.Answer {
-	t.M.State.Stale++
+	t.Env.State.Stale++
 	return txn.Reject(refusal.CodeStale, "the lease %s of task %s is no longer valid: discard the result", f, ref)
 }
 
@@ -74,7 +74,7 @@ func ReleaseTask(t *txn.Tx, c *fsmpb.ReleaseTask) txn.Answer {
 		return RejectRevoked(t, ref, fence, l)
 	}
 	j := t.Job(ref.Job)
-	dead := t.M.State.Dead
+	dead := t.Env.State.Dead
 	switch tk := t.Task(j, ref); {
 	case j.AtMostOnce(ref) && !c.Unstarted:
 		giveUpInterrupted(t, j, ref, tk, s, fence, l)
@@ -83,13 +83,13 @@ func ReleaseTask(t *txn.Tx, c *fsmpb.ReleaseTask) txn.Answer {
 	default:
 		requeueReleased(t, j, ref, tk, s, fence, l, nil)
 	}
-	return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
+	return txn.Answer{Job: j.ID, State: j.State, Dead: t.Env.State.Dead > dead}
 }
 
 // requeueReleased records a released attempt, without counting it, and returns the task to its
 // position in the queue. why is nil if the worker has released it itself.
 func requeueReleased(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, why *fsmpb.Error) {
-	t.M.State.Releases++
+	t.Env.State.Releases++
 	lease.RecordAttempt(t, ref, tk, s, f, l, job.EndReleased, why)
 	lease.LogRepeatedReleases(t, j, ref, tk)
 	if lease.ContinueWithOtherAttempt(t, j, ref, tk, f) {

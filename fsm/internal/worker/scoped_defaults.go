@@ -31,7 +31,7 @@ type declarer struct {
 // declare records where the tasks of a session run, and stores the defaults that it announces. c
 // may be nil. defaults[i] is the parsed form of c.Defaults[i].
 func declare(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.Options) {
-	d := &declarer{m: t.M, session: s}
+	d := &declarer{m: t.Env, session: s}
 	if c.GetScoped() {
 		d.setScope(c.Scope)
 	}
@@ -39,31 +39,31 @@ func declare(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.O
 	for i, one := range c.GetDefaults() {
 		declared[one.Task] = &defaults[i]
 	}
-	current := t.M.Declarations().In(s.Namespace)
+	current := t.Env.Declarations().In(s.Namespace)
 	var changed []*dispatch.Kind
 	for _, offered := range s.Kinds {
-		k := t.M.Names.EnsureKind(s.Namespace, offered.Name)
+		k := t.Env.Names.EnsureKind(s.Namespace, offered.Name)
 		old, _ := current(k.Name)
 		home, queueScoped := k.Home, k.QueueScoped
 		if d.apply(k, old, declared[k.Name]) {
 			changed = append(changed, k)
 		} else if k.Home != home || k.QueueScoped != queueScoped {
-			t.M.Names.TouchKind(k)
+			t.Env.Names.TouchKind(k)
 		}
 	}
-	t.M.DefaultsChanged(changed)
+	t.Env.DefaultsChanged(changed)
 }
 
 // RecordHomes records where the tasks of the open sessions run, when the cluster reaches
 // VersionScopedDefaults.
 func RecordHomes(t *txn.Tx) {
-	for _, s := range t.M.SessionsAfter(0) {
-		d, current := &declarer{m: t.M, session: s}, t.M.Declarations().In(s.Namespace)
+	for _, s := range t.Env.SessionsAfter(0) {
+		d, current := &declarer{m: t.Env, session: s}, t.Env.Declarations().In(s.Namespace)
 		for _, offered := range s.Kinds {
 			if o, _ := current(offered.Name); o.Queue == "" {
-				k := t.M.Names.EnsureKind(s.Namespace, offered.Name)
+				k := t.Env.Names.EnsureKind(s.Namespace, offered.Name)
 				d.noteUndeclaredQueue(k)
-				t.M.Names.TouchKind(k)
+				t.Env.Names.TouchKind(k)
 			}
 		}
 	}

@@ -31,7 +31,7 @@ func OpenSession(t *txn.Tx, c *fsmpb.OpenSession) txn.Answer {
 	if r := checkSession(t, c); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	if s := t.M.SessionByNonce(c.Nonce); s != nil {
+	if s := t.Env.SessionByNonce(c.Nonce); s != nil {
 		return txn.Answer{Session: s.ID}
 	}
 	var queues, kinds []string
@@ -41,7 +41,7 @@ func OpenSession(t *txn.Tx, c *fsmpb.OpenSession) txn.Answer {
 	for _, k := range c.Kinds {
 		kinds = append(kinds, k.Name)
 	}
-	if r := t.M.CheckNames(c.Namespace, queues, kinds); r != nil {
+	if r := t.Env.CheckNames(c.Namespace, queues, kinds); r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	announces := t.Since(meta.VersionAnnounce)
@@ -49,15 +49,15 @@ func OpenSession(t *txn.Tx, c *fsmpb.OpenSession) txn.Answer {
 	if r != nil && announces {
 		return txn.Answer{Refusal: r}
 	}
-	s := t.M.AddSession(c)
+	s := t.Env.AddSession(c)
 	for _, k := range c.Kinds {
-		t.M.RecordTypes(t.M.Names.EnsureKind(c.Namespace, k.Name), k.Types)
+		t.Env.RecordTypes(t.Env.Names.EnsureKind(c.Namespace, k.Name), k.Types)
 	}
 	if announces {
 		announce(t, s, c.Announce, defaults)
 	}
-	t.M.SaveSession(s)
-	t.M.State.SessionsOpened++
+	t.Env.SaveSession(s)
+	t.Env.State.SessionsOpened++
 	return txn.Answer{Session: s.ID}
 }
 
@@ -103,7 +103,7 @@ func checkSession(t *txn.Tx, c *fsmpb.OpenSession) *refusal.Refusal {
 			return refusal.New(refusal.CodeInvalid, "task %q must be registered once, with a name of 1 to 255 bytes", k.Name)
 		}
 		seen["k"+k.Name] = true
-		if r := t.M.CheckTypes(c.Namespace, k.Name, k.Types); r != nil {
+		if r := t.Env.CheckTypes(c.Namespace, k.Name, k.Types); r != nil {
 			return r
 		}
 	}
@@ -117,12 +117,12 @@ func checkSession(t *txn.Tx, c *fsmpb.OpenSession) *refusal.Refusal {
 //
 // If repeated: nothing changes.
 func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
-	s := t.M.Session(c.Session)
+	s := t.Env.Session(c.Session)
 	if s == nil {
 		return unknownSession(c.Session)
 	}
 	s.Stopped = s.Stopped || (c.Stopped && t.Since(meta.VersionWorkerLoss))
-	t.M.DrainSession(s)
+	t.Env.DrainSession(s)
 	return txn.Answer{Session: s.ID}
 }
 
@@ -136,14 +136,14 @@ func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
 //
 // If repeated: nothing changes.
 func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
-	s := t.M.Session(c.Session)
+	s := t.Env.Session(c.Session)
 	if s == nil {
 		return unknownSession(c.Session)
 	}
 	var total uint64
 	var group *dispatch.SlotGroup
 	for _, g := range s.Slots {
-		if t.M.Names.Queues[g.Queue].Name == c.Queue {
+		if t.Env.Names.Queues[g.Queue].Name == c.Queue {
 			group = g
 			total += uint64(c.Tasks)
 		} else {
@@ -155,14 +155,14 @@ func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
 	case group == nil:
 		return txn.Reject(refusal.CodeNotFound, "session %d does not take tasks from queue %q", c.Session, c.Queue)
 	case c.Slots > 0 && t.Since(meta.VersionExtraSlots):
-		t.M.SetSlots(group, c.Slots)
+		t.Env.SetSlots(group, c.Slots)
 		return txn.Answer{Session: s.ID}
 	case s.Shared > 0:
 		return txn.Reject(refusal.CodeInvalid, "the queues of session %d share its slots, so it cannot prefetch", c.Session)
 	case total > dispatch.MaxSlots && c.Tasks > group.Prefetch:
 		return txn.Reject(refusal.CodeInvalid, "%d slots and prefetched tasks exceed the limit of %d", total, dispatch.MaxSlots)
 	}
-	t.M.SetPrefetch(group, c.Tasks)
+	t.Env.SetPrefetch(group, c.Tasks)
 	return txn.Answer{Session: s.ID}
 }
 
@@ -177,7 +177,7 @@ func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
 //
 // If repeated: closing an unknown session succeeds and changes nothing.
 func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
-	s := t.M.Session(c.Session)
+	s := t.Env.Session(c.Session)
 	if s == nil {
 		return txn.Answer{Session: c.Session}
 	}
@@ -210,19 +210,19 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 		// before the worker has reported that the drain is over.
 		case killed && begun && (s.Stopped || j.CrashLimit(l.Ref) > 1):
 			requeueReleased(t, j, l.Ref, tk, s, f, l, shutdownError(s))
-			report.addInterrupted(j, l.Ref, t.M.Names.Kinds[l.Kind].Name, countShutdowns(t, l.Ref, tk))
+			report.addInterrupted(j, l.Ref, t.Env.Names.Kinds[l.Kind].Name, countShutdowns(t, l.Ref, tk))
 		case c.Lost && begun:
 			countCrash(t, j, l.Ref, tk, s, f, l)
 		default:
 			requeueReleased(t, j, l.Ref, tk, s, f, l, nil)
 		}
-		report.add(j, l.Ref, tk, t.M.Names.Kinds[l.Kind].Name)
+		report.add(j, l.Ref, tk, t.Env.Names.Kinds[l.Kind].Name)
 	}
 	t.Op.Focus, t.Op.LastJob = record.JobID{}, record.JobID{}
-	t.M.RemoveSession(s)
-	t.M.Meters.EndStreaks(s.ID)
+	t.Env.RemoveSession(s)
+	t.Env.Meters.EndStreaks(s.ID)
 	if c.Lost {
-		t.M.State.SessionsLost++
+		t.Env.State.SessionsLost++
 		report.file(t, s)
 	}
 	t.Result.ClosedSessions = append(t.Result.ClosedSessions, s.ID)
@@ -233,7 +233,7 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 // in the queue. At its crash limit the task dies instead, so that it cannot crash one worker after
 // another.
 func countCrash(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
-	t.M.State.Crashes++
+	t.Env.State.Crashes++
 	e := &fsmpb.Error{Type: "fanfold.WorkerLost", Message: portable.Sprintf("the worker %q was lost", s.Worker)}
 	if tk.Crashes+1 >= j.Plan.Steps[ref.Step].Retry.CrashLimit {
 		lease.CancelOtherAttempt(t, ref, tk, f)

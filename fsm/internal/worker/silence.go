@@ -22,7 +22,7 @@ import (
 //
 // If repeated: the stored silence is replaced.
 func SetConnected(t *txn.Tx, c *fsmpb.SetConnected) txn.Answer {
-	s := t.M.Session(c.Session)
+	s := t.Env.Session(c.Session)
 	if s == nil {
 		return unknownSession(c.Session)
 	}
@@ -30,7 +30,7 @@ func SetConnected(t *txn.Tx, c *fsmpb.SetConnected) txn.Answer {
 	if !c.Connected && t.Since(meta.VersionSilence) {
 		since = t.Now - min(max(c.SilentMs, 0), s.TtlMS)
 	}
-	t.M.SetConnected(s, c.Connected, since)
+	t.Env.SetConnected(s, c.Connected, since)
 	return txn.Answer{Session: s.ID}
 }
 
@@ -51,8 +51,8 @@ const (
 // If repeated: the silence in between is forgotten, which can only prolong a lease.
 func DetachSessions(t *txn.Tx, c *fsmpb.DetachSessions) txn.Answer {
 	serving := max(c.ServingMs, t.Now)
-	for _, s := range t.M.SessionsAfter(0) {
-		t.M.SetConnected(s, false, serving-s.SilenceMS(t.Now))
+	for _, s := range t.Env.SessionsAfter(0) {
+		t.Env.SetConnected(s, false, serving-s.SilenceMS(t.Now))
 		due := serving + min(s.TtlMS, maxReportMS)
 		for _, f := range s.Fences() { // ranges have no timeouts
 			if l := s.Lease(f); !l.Revoked && l.LimitMS > 0 && l.LimitMS < serving+reconnectMS {
@@ -86,7 +86,7 @@ func endLostLease(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *di
 		markDead(t, j, ref, tk, e)
 		return
 	}
-	t.M.State.Releases++
+	t.Env.State.Releases++
 	lease.RecordAttempt(t, ref, tk, s, f, l, job.EndWorkerLost, e)
 	if lease.ContinueWithOtherAttempt(t, j, ref, tk, f) {
 		return

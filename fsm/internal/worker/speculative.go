@@ -73,10 +73,10 @@ func speculateItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (next int6
 			return
 		}
 		// The item is suspected of crashing workers, so a second attempt could crash another one.
-		if t.M.Session(tk.Session).OnTrial(tk.Fence) {
+		if t.Env.Session(tk.Session).OnTrial(tk.Fence) {
 			return
 		}
-		due := t.M.Session(tk.Session).Lease(tk.Fence).GrantedMS + slow
+		due := t.Env.Session(tk.Session).Lease(tk.Fence).GrantedMS + slow
 		if due <= t.Now {
 			if speculateItem(t, j, ref, tk) {
 				return
@@ -94,19 +94,19 @@ func speculateItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (next int6
 // slot, and no pause or limit may hold the item back.
 func speculateItem(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
 	sp := &j.Plan.Steps[ref.Step]
-	q := t.M.Names.Queues[sp.Queue]
+	q := t.Env.Names.Queues[sp.Queue]
 	jobPaused := j.State == record.JobPaused && t.Since(meta.VersionFamily)
 	paused := q.Paused || t.DiskPaused() || jobPaused
-	if paused || t.M.Throttled(q, sp.Kind, tk.Part) {
+	if paused || t.Env.Throttled(q, sp.Kind, tk.Part) {
 		return false
 	}
-	g := t.M.ChooseForSpeculation(q, txn.LaneKind(j, sp.Kind), tk.Session)
+	g := t.Env.ChooseForSpeculation(q, txn.LaneKind(j, sp.Kind), tk.Session)
 	if g == nil {
 		return false
 	}
 	tk.Speculative = job.AttemptOwner{Session: g.Session.ID, Fence: lease.NextFence(t)}
 	t.MarkTask(j, ref, tk)
-	lease.Create(t, j, ref, tk, tk.Speculative, g, t.M.PartitionByID(tk.Part))
+	lease.Create(t, j, ref, tk, tk.Speculative, g, t.Env.PartitionByID(tk.Part))
 	gr := lease.GrantOf(t, j, ref, tk)
 	gr.Session, gr.Fence = tk.Speculative.Session, tk.Speculative.Fence
 	t.Result.Grants = append(t.Result.Grants, gr)

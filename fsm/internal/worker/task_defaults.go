@@ -27,7 +27,7 @@ func Announce(t *txn.Tx, c *fsmpb.Announce) txn.Answer {
 	if r := txn.RequireVersion(t, meta.VersionAnnounce, "announcing task defaults needs"); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	s := t.M.Session(c.Session)
+	s := t.Env.Session(c.Session)
 	switch {
 	case s == nil:
 		return unknownSession(c.Session)
@@ -39,7 +39,7 @@ func Announce(t *txn.Tx, c *fsmpb.Announce) txn.Answer {
 		return txn.Answer{Refusal: r}
 	}
 	announce(t, s, c, defaults)
-	t.M.SaveSession(s)
+	t.Env.SaveSession(s)
 	return txn.Answer{Session: s.ID}
 }
 
@@ -114,7 +114,7 @@ func announce(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.
 
 // declareV5 is declare below VersionScopedDefaults.
 func declareV5(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.Options) {
-	m := t.M
+	m := t.Env
 	current := m.Declarations()
 	var changed []*dispatch.Kind
 	for i, d := range c.Defaults {
@@ -165,12 +165,12 @@ func setDefaults(k *dispatch.Kind, o dag.Options) (changed bool) {
 // offers.
 func ForgetDefaults(t *txn.Tx, namespace string) {
 	var changed []*dispatch.Kind
-	for _, k := range t.M.Names.Kinds[1:] {
+	for _, k := range t.Env.Names.Kinds[1:] {
 		declared := k.Defaults != nil || k.Home != "" || k.Scoped != nil
 		if declared && k.Namespace == namespace && k.SessionCount() == 0 {
 			k.Defaults, k.Home, k.QueueScoped, k.Scoped = nil, "", false, nil
 			changed = append(changed, k)
 		}
 	}
-	t.M.DefaultsChanged(changed)
+	t.Env.DefaultsChanged(changed)
 }

@@ -21,7 +21,7 @@ import (
 func FireAttemptTimeout(t *txn.Tx, ref record.TaskRef) {
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
-	s := t.M.Session(tk.Session)
+	s := t.Env.Session(tk.Session)
 	l := s.Lease(tk.Fence)
 	timeOutAttempt(t, j, ref, tk, s, tk.Fence, l, job.EndTimeout,
 		fmt.Sprintf("the attempt ran for %v, its limit; its lease ended", workflow.Millis(t.Now-l.GrantedMS)))

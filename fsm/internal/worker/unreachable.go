@@ -46,8 +46,8 @@ func releaseUnreachable(
 	s *dispatch.Session, f record.Fence, l *dispatch.Lease, c *fsmpb.FailTask,
 ) {
 	tk.Unreachable = uint8(unreachableTotal(tk, c))
-	t.M.State.Releases++
-	t.M.NoteFailure(s, l.Kind)
+	t.Env.State.Releases++
+	t.Env.NoteFailure(s, l.Kind)
 	lease.RecordAttempt(t, ref, tk, s, f, l, job.EndReleased, TruncateError(t, c.Error))
 	if lease.ContinueWithOtherAttempt(t, j, ref, tk, f) {
 		return

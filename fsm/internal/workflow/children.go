@@ -74,7 +74,7 @@ func CompensationOf(t *txn.Tx, j *job.Job) *job.Job {
 }
 
 // AdvanceChildren schedules a step to check its child jobs in the next entry.
-func AdvanceChildren(t *txn.Tx, step record.TaskRef) { t.SetTimerSoon(record.DutyMany, step) }
+func AdvanceChildren(t *txn.Tx, step record.TaskRef) { t.SetTimerSoon(record.TimerChildJobs, step) }
 
 // ParentOf returns the job that submitted a child job, or nil if it no longer exists. Unlike
 // Parent, it does not require that the parent still links to the child.

@@ -53,7 +53,7 @@ func Compensated(t *txn.Tx, j *job.Job) bool {
 }
 
 // NotifySettled tells the features that an ended job's compensation has finished or is stuck.
-func NotifySettled(t *txn.Tx, j *job.Job) { t.M.Hooks.JobSettled(t, j) }
+func NotifySettled(t *txn.Tx, j *job.Job) { t.Env.Hooks.JobSettled(t, j) }
 
 // TakeLosers returns, indexed by step, the compensable losers of the races that were decided since
 // the last call, and marks them as handled. It returns nil if no race was decided.
@@ -92,7 +92,7 @@ func HasRevokedAttempts(t *txn.Tx, id record.JobID) bool {
 // keeps waiting after a purge must save this list, because a purge also deletes the links from
 // children to their parents.
 func JobsWithRevokedAttempts(t *txn.Tx, id record.JobID) []record.JobID {
-	return slices.DeleteFunc(t.M.JobsWithRevokedLeases(), func(holder record.JobID) bool {
+	return slices.DeleteFunc(t.Env.JobsWithRevokedLeases(), func(holder record.JobID) bool {
 		if holder == id {
 			return false
 		}
@@ -109,7 +109,7 @@ func JobsWithRevokedAttempts(t *txn.Tx, id record.JobID) []record.JobID {
 // a worker may still be running one of its tasks.
 func HasLeases(t *txn.Tx, id record.JobID) bool {
 	t.SplitRanges(func(x *txn.LeaseRange) bool { return x.Ref.Job == id })
-	return t.M.HasLeases(id)
+	return t.Env.HasLeases(id)
 }
 
 // HadEffect reports whether a task has to be treated as having had side effects. The result known

@@ -91,12 +91,12 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 	if j.Plan.Graph.Compensable() {
 		uncertain.RunEnded(t, j, AttachedAncestors(t, j))
 	}
-	t.TallyOut(j)
-	consumed := t.Since(meta.VersionPromptAgain) && t.M.Hooks.RunEnded(t, j)
+	t.RemoveUsage(j)
+	consumed := t.Since(meta.VersionPromptAgain) && t.Env.Hooks.RunEnded(t, j)
 	keepRun(t, j, run.Number)
 	byRange := deleteRun(t, j)
 	if j.DeadlineMS > 0 {
-		t.ClearTimer(j.DeadlineMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
+		t.ClearTimer(j.DeadlineMS, record.TimerJobTimeout, record.TaskRef{Job: j.ID})
 		j.DeadlineMS = 0
 	}
 	if t.Since(meta.VersionPromptAgain) {
@@ -123,7 +123,7 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 	payload.Claim(t, input, j)
 	payload.SetInput(t, j, input)
 	j.Bytes = input.Size() + j.StreamHeader(t).Bytes
-	t.TallyIn(j)
+	t.AddUsage(j)
 
 	j.Left = uint32(len(j.Steps))
 	for i := range j.Steps {

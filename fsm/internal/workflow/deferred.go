@@ -52,7 +52,7 @@ func CancelIfJobFailing(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task)
 }
 
 // ContinueDeferred resumes the work that was postponed for a job: ending it, continuing it as new,
-// or activating its ready steps. It handles the timer record.DutyBegin.
+// or activating its ready steps. It handles the timer record.TimerDeferredSteps.
 func ContinueDeferred(t *txn.Tx, id record.JobID) {
 	j := t.Job(id)
 	switch {
@@ -64,7 +64,7 @@ func ContinueDeferred(t *txn.Tx, id record.JobID) {
 	case j.Failed:
 		failStep(t, j, j.FailedAt, nil)
 		return
-	case t.Since(meta.VersionRerun) && j.Waits(&t.M.State): // the timer was set before a retry
+	case t.Since(meta.VersionRerun) && j.Waits(&t.Env.State): // the timer was set before a retry
 		return
 	case j.Left == 0:
 		switch {
@@ -76,7 +76,7 @@ func ContinueDeferred(t *txn.Tx, id record.JobID) {
 		}
 		return
 	}
-	if t.Since(meta.VersionReusedIDs) && t.M.Hooks.JobHeld(t, j) {
+	if t.Since(meta.VersionReusedIDs) && t.Env.Hooks.JobHeld(t, j) {
 		return // the timer was set for an earlier job with this ID
 	}
 	t.CountSteps(len(j.Steps))

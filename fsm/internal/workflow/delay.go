@@ -54,9 +54,9 @@ func Delay(t *txn.Tx, j *job.Job, i uint32) bool {
 	s.Place = job.Place{}
 	j.Touch(i)
 	if byWall {
-		t.SetWallTimer(due, record.DutyStep, ref)
+		t.SetWallTimer(due, record.TimerStepDelay, ref)
 	} else {
-		t.SetTimer(due, record.DutyStep, ref)
+		t.SetTimer(due, record.TimerStepDelay, ref)
 	}
 	t.Spend(txn.StepCost)
 	return true

@@ -30,7 +30,7 @@ func finishRun(t *txn.Tx, j *job.Job) (done bool) {
 			left++
 		}
 	}
-	if j.Left > left || (compensatesEarly(j) && t.M.Hooks.LosersPending(t, j)) {
+	if j.Left > left || (compensatesEarly(j) && t.Env.Hooks.LosersPending(t, j)) {
 		return false
 	}
 	for _, i := range finally {
@@ -48,7 +48,7 @@ func succeed(t *txn.Tx, j *job.Job) {
 	case j.Plan.Graph.Again == nil:
 		End(t, j, record.JobSuccess)
 	case t.Since(meta.VersionPromptAgain):
-		t.SetPromptTimer(record.DutyBegin, record.TaskRef{Job: j.ID})
+		t.SetPromptTimer(record.TimerDeferredSteps, record.TaskRef{Job: j.ID})
 	default:
 		t.DeferToNextEntry(j)
 	}
@@ -83,17 +83,17 @@ func End(t *txn.Tx, j *job.Job, s record.JobState) {
 	retain := cmp.Or(j.RetainMS, t.Home(j).RetentionMS(s))
 	switch s {
 	case record.JobSuccess:
-		t.M.State.JobsSucceeded++
+		t.Env.State.JobsSucceeded++
 		retain = cmp.Or(retain, retainSuccessMS)
 	case record.JobFailure:
-		t.M.State.JobsFailed++
+		t.Env.State.JobsFailed++
 		retain = cmp.Or(retain, RetainFailureMS)
 	case record.JobCanceled:
-		t.M.State.JobsCanceled++
+		t.Env.State.JobsCanceled++
 		retain = cmp.Or(retain, RetainFailureMS)
 	}
 	retain = min(retain, dag.MaxDurationMS) // the sum must not overflow
-	t.SetTimer(j.FinishedMS+retain, record.DutyPurge, record.TaskRef{Job: j.ID})
+	t.SetTimer(j.FinishedMS+retain, record.TimerPurgeJob, record.TaskRef{Job: j.ID})
 	j.PurgeMS = j.FinishedMS + retain
 	NotifyEnded(t, j)
 }
@@ -101,10 +101,10 @@ func End(t *txn.Tx, j *job.Job, s record.JobState) {
 // NotifyEnded tells clients and features that a job has ended.
 func NotifyEnded(t *txn.Tx, j *job.Job) {
 	t.MarkChanged(j)
-	t.Result.Finished = append(t.Result.Finished, txn.FinishedOf(j, j.Plan.Graph, t.M.Writes.Value))
-	t.M.Hooks.JobEnded(t, j)
+	t.Result.Finished = append(t.Result.Finished, txn.FinishedOf(j, j.Plan.Graph, t.Env.Writes.Value))
+	t.Env.Hooks.JobEnded(t, j)
 	if !j.Plan.Graph.Compensable() || !job.Unsettled(t, j.ID) {
-		t.M.Hooks.JobSettled(t, j)
+		t.Env.Hooks.JobSettled(t, j)
 	}
 }
 

@@ -46,7 +46,7 @@ func Pause(t *txn.Tx, j *job.Job, reason, at string) {
 	j.State = record.JobPaused
 	// While the job is paused, DeadlineMS holds the remaining time as a negative number.
 	if j.DeadlineMS > 0 {
-		t.ClearTimer(j.DeadlineMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
+		t.ClearTimer(j.DeadlineMS, record.TimerJobTimeout, record.TaskRef{Job: j.ID})
 		j.DeadlineMS = min(TimeoutStart(t, j)-j.DeadlineMS, -1)
 	}
 	SetPauseState(t, j, h)

@@ -88,7 +88,7 @@ func recheckRaces(t *txn.Tx, j *job.Job, taken uint32) {
 		}
 		t.Spend(1 + len(j.Plan.Steps[race].Step.Input.Any)/16)
 		if arrived, open := j.RaceValues(race); len(arrived)+open < j.Plan.Steps[race].Step.Enough() {
-			t.SetPromptTimer(record.DutyBegin, record.TaskRef{Job: j.ID})
+			t.SetPromptTimer(record.TimerDeferredSteps, record.TaskRef{Job: j.ID})
 			return
 		}
 	}
@@ -136,7 +136,7 @@ func cancelRaceLosers(t *txn.Tx, j *job.Job, race uint32) {
 		CancelAndSkipStep(t, j, i)
 	}
 	if !j.State.Ended() && j.Plan.Graph.Compensable() {
-		t.M.Hooks.RaceDecided(t, j)
+		t.Env.Hooks.RaceDecided(t, j)
 	}
 }
 
@@ -206,7 +206,7 @@ func notifyRaceWaits(t *txn.Tx, j *job.Job, race uint32) {
 		seen[d] = true
 		t.Spend(1)
 		if g.Step(d).Kind == dag.StepSignal && j.Steps[d].State == record.TaskSuccess {
-			t.M.Hooks.WaitJudged(t, j, uint32(d), race, interrupted)
+			t.Env.Hooks.WaitJudged(t, j, uint32(d), race, interrupted)
 		}
 		for _, dep := range g.Dependencies(d) {
 			visit(dep, interrupted)

@@ -41,7 +41,7 @@ func StartDelayMS(t *txn.Tx, o *fsmpb.JobOptions) int64 {
 // an elapsed time.
 func MayStart(t *txn.Tx, j *job.Job) bool {
 	if j.ByWall && j.NotBefore <= t.Wall {
-		j.NotBefore, j.ByWall, j.Dirty = max(0, t.M.State.Elapsed(j.NotBefore)), false, true
+		j.NotBefore, j.ByWall, j.Dirty = max(0, t.Env.State.Elapsed(j.NotBefore)), false, true
 	}
 	return !j.ByWall && j.NotBefore <= t.Now
 }
@@ -49,9 +49,9 @@ func MayStart(t *txn.Tx, j *job.Job) bool {
 // setStartTimer sets the timer of a job whose start time has not come.
 func setStartTimer(t *txn.Tx, j *job.Job) {
 	if j.ByWall {
-		t.SetWallTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: j.ID})
+		t.SetWallTimer(j.NotBefore, record.TimerStartJob, record.TaskRef{Job: j.ID})
 	} else {
-		t.SetTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: j.ID})
+		t.SetTimer(j.NotBefore, record.TimerStartJob, record.TaskRef{Job: j.ID})
 	}
 }
 
@@ -59,9 +59,9 @@ func setStartTimer(t *txn.Tx, j *job.Job) {
 func ClearStartTimer(t *txn.Tx, j *job.Job) {
 	switch {
 	case j.ByWall:
-		t.ClearWallTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: j.ID})
+		t.ClearWallTimer(j.NotBefore, record.TimerStartJob, record.TaskRef{Job: j.ID})
 	case j.NotBefore > t.Now, j.NotBefore > 0 && t.Since(meta.VersionReusedIDs): // a timer that is due may not have fired yet
-		t.ClearTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: j.ID})
+		t.ClearTimer(j.NotBefore, record.TimerStartJob, record.TaskRef{Job: j.ID})
 	}
 }
 

@@ -18,7 +18,7 @@ func Start(t *txn.Tx, j *job.Job) {
 	due := MayStart(t, j)
 	if !due {
 		setStartTimer(t, j)
-	} else if t.M.Hooks.JobDue(t, j) {
+	} else if t.Env.Hooks.JobDue(t, j) {
 		return // a feature holds the job back, and starts it when another job ends
 	}
 	t.SpendSteps(j)
@@ -103,7 +103,7 @@ func StepDone(t *txn.Tx, j *job.Job, i uint32) { FinishStep(t, j, i, record.Task
 // the job succeeds. The work is proportional to the number of dependents.
 func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
 	if j.Plan.Steps[i].Opts.Durable {
-		t.M.Hooks.WaitOver(t, j, i)
+		t.Env.Hooks.WaitOver(t, j, i)
 	}
 	if j.Plan.Graph.Races() && j.Plan.Steps[i].Step.Kind == dag.StepSome && t.Since(meta.VersionNestedSagas) {
 		markLeftRunning(t, j, i, how)
@@ -162,7 +162,7 @@ func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
 	}
 	advanceRaces(t, j, i)
 	if !j.State.Ended() && uncertain.LeftBehind(t, j, i) {
-		t.M.Hooks.RaceDecided(t, j) // those tasks are compensated like losers
+		t.Env.Hooks.RaceDecided(t, j) // those tasks are compensated like losers
 	}
 	if finishRun(t, j) && !j.State.Ended() {
 		succeed(t, j)

@@ -19,11 +19,11 @@ import (
 func SetJobTimeouts(t *txn.Tx, j *job.Job) {
 	at := record.TaskRef{Job: j.ID}
 	if by, byWall := j.StartBy(); byWall {
-		t.SetWallTimer(by, record.DutyStartBy, at)
+		t.SetWallTimer(by, record.TimerStartDeadline, at)
 	} else if by > 0 {
-		t.SetTimer(by, record.DutyStartBy, at)
+		t.SetTimer(by, record.TimerStartDeadline, at)
 	}
-	if !t.M.Hooks.JobHeld(t, j) {
+	if !t.Env.Hooks.JobHeld(t, j) {
 		SetRunTimeout(t, j)
 	}
 }
@@ -38,7 +38,7 @@ func SetRunTimeout(t *txn.Tx, j *job.Job) {
 			return
 		}
 		j.DeadlineMS, j.Dirty = max(t.Now, j.NotBefore)+ms, true
-		t.SetTimer(j.DeadlineMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
+		t.SetTimer(j.DeadlineMS, record.TimerJobTimeout, record.TaskRef{Job: j.ID})
 	}
 }
 
@@ -48,7 +48,7 @@ func ClearJobTimeouts(t *txn.Tx, j *job.Job) {
 	at := record.TaskRef{Job: j.ID}
 	clearStartBy(t, j)
 	if j.DeadlineMS > 0 {
-		t.ClearTimer(j.DeadlineMS, record.DutyJobLimit, at)
+		t.ClearTimer(j.DeadlineMS, record.TimerJobTimeout, at)
 	}
 	j.DeadlineMS = 0
 }
@@ -57,9 +57,9 @@ func ClearJobTimeouts(t *txn.Tx, j *job.Job) {
 func clearStartBy(t *txn.Tx, j *job.Job) {
 	at := record.TaskRef{Job: j.ID}
 	if by, byWall := j.StartBy(); byWall { // even if the deadline has passed: the timer may not have fired yet
-		t.ClearWallTimer(by, record.DutyStartBy, at)
+		t.ClearWallTimer(by, record.TimerStartDeadline, at)
 	} else if by > 0 {
-		t.ClearTimer(by, record.DutyStartBy, at)
+		t.ClearTimer(by, record.TimerStartDeadline, at)
 	}
 }
 
@@ -98,7 +98,7 @@ func hasStarted(t *txn.Tx, j *job.Job) bool {
 // ExpireJob cancels a job that has waited too long to start, or whose task has waited too long in
 // its queue.
 func ExpireJob(t *txn.Tx, j *job.Job, reason string) {
-	t.M.State.JobsExpired++
+	t.Env.State.JobsExpired++
 	j.Reason = reason
 	Abort(t, j, job.CauseExpired, record.JobCanceled)
 }

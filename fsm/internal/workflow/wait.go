@@ -29,9 +29,9 @@ func beginWait(t *txn.Tx, j *job.Job, i uint32) {
 	t.Spend(txn.StepCost)
 	if ms > 0 {
 		s.Due = t.Now + ms
-		t.SetTimer(s.Due, record.DutyLate, ref)
+		t.SetTimer(s.Due, record.TimerSignalTimeout, ref)
 	}
-	t.M.Hooks.StepWaits(t, j, i)
+	t.Env.Hooks.StepWaits(t, j, i)
 }
 
 // FailWait ends a wait by failing the step with e.

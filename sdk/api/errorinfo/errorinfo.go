@@ -9,8 +9,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// Of returns the detail of a node's error response, or nil for any other error.
-func Of(err error) *apiv1.ErrorInfo {
+// ErrorInfo returns the detail of a node's error response, or nil for any other error.
+func ErrorInfo(err error) *apiv1.ErrorInfo {
 	failed, ok := errors.AsType[*connect.Error](err)
 	if !ok {
 		return nil

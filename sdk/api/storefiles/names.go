@@ -99,8 +99,8 @@ var (
 
 func whole(expression string) *regexp.Regexp { return regexp.MustCompile(`^(` + expression + `)$`) }
 
-// IsOwn reports whether Fanfold writes files of this name.
-func IsOwn(name string) bool {
+// IsOwnFile reports whether Fanfold writes files of this name.
+func IsOwnFile(name string) bool {
 	dir, base := path.Split(name)
 	return slices.ContainsFunc(compiledForms(), func(f compiledForm) bool {
 		return f.base.MatchString(base) && f.dir.MatchString(dir)
@@ -143,7 +143,7 @@ func (h Hold) On(owner string) string {
 // ParseHold returns the hold that a file records, if it records one.
 func ParseHold(name string) (h Hold, ok bool) {
 	base, held := strings.CutPrefix(name, JobDir(OwnerOf(name))+heldDir)
-	if !held || !IsOwn(name) {
+	if !held || !IsOwnFile(name) {
 		return Hold{}, false
 	}
 	h.Cluster, base, _ = strings.Cut(base, ".")

@@ -34,9 +34,9 @@ type BatchRemover interface {
 // maxRemovals limits the concurrent requests to a store that is not a BatchRemover.
 const maxRemovals = 16
 
-// Remove deletes those of the named files below dir that are Fanfold's. It does not look at holds.
-func Remove[E ~entry](ctx context.Context, store Store[E], dir string, names []string) error {
-	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !IsOwn(name) })
+// RemoveFiles deletes those of the named files below dir that are Fanfold's. It does not look at holds.
+func RemoveFiles[E ~entry](ctx context.Context, store Store[E], dir string, names []string) error {
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !IsOwnFile(name) })
 	if batch, ok := store.(BatchRemover); ok {
 		return batch.RemoveFiles(ctx, dir, names)
 	}
@@ -74,10 +74,10 @@ func HeldByOther[E ~entry](ctx context.Context, store Store[E], job string, call
 	return holder != "" && caller != nil && caller(ctx) != holder, nil
 }
 
-// Clear deletes Fanfold's files below dir, a job's directory or one in it, except for those in
+// ClearJob deletes Fanfold's files below dir, a job's directory or one in it, except for those in
 // keep. If another cluster holds the job's files, it deletes nothing and reports that they are
 // shared: garbage collection deletes them after the last hold.
-func Clear[E ~entry](
+func ClearJob[E ~entry](
 	ctx context.Context, store Store[E], dir string, caller Caller, keep ...string,
 ) (shared bool, err error) {
 	if !IsJobDir(dir) {
@@ -92,7 +92,7 @@ func Clear[E ~entry](
 		if err != nil {
 			return false, err
 		}
-		if name := entry(e).Name; !kept[name] && IsOwn(name) {
+		if name := entry(e).Name; !kept[name] && IsOwnFile(name) {
 			names = append(names, name)
 		}
 	}
@@ -103,5 +103,5 @@ func Clear[E ~entry](
 			return shared, err
 		}
 	}
-	return false, Remove(ctx, store, dir, names)
+	return false, RemoveFiles(ctx, store, dir, names)
 }

@@ -46,13 +46,13 @@ func TestIsOwn_KnowsTheNamesOfEveryRelease(t *testing.T) {
 			at := strings.LastIndexByte(name, '/') + 1
 			uncommitted := name[:at] + ".new-" + name[at:min(len(name), at+40)] + "-4711"
 			for _, own := range []string{name, uncommitted} {
-				if !IsOwn(own) {
+				if !IsOwnFile(own) {
 					t.Errorf("%s of release %s would never be deleted", own, release)
 				}
 			}
 			deeper := name[:at] + "a/b/" + name[at:]
 			for _, foreign := range []string{name + ".bak", name + "\n", name + "/a", "old/" + name, deeper} {
-				if IsOwn(foreign) {
+				if IsOwnFile(foreign) {
 					t.Errorf("%q would be deleted", foreign)
 				}
 			}
@@ -109,7 +109,7 @@ func TestClear_DeletesNothingThatAnotherClusterHolds(t *testing.T) {
 		if test.shared {
 			want = store.names()
 		}
-		if shared, err := Clear(t.Context(), store, dir, test.caller, kept); err != nil || shared != test.shared {
+		if shared, err := ClearJob(t.Context(), store, dir, test.caller, kept); err != nil || shared != test.shared {
 			t.Errorf("%s: shared is %v, error %v", name, shared, err)
 		}
 		if diff := cmp.Diff(want, store.names()); diff != "" {
@@ -121,7 +121,7 @@ func TestClear_DeletesNothingThatAnotherClusterHolds(t *testing.T) {
 func TestClear_RejectsADirectoryThatIsNoJobs(t *testing.T) {
 	store := &memory{files: map[string]bool{dir + "only/inputs": true}}
 	for _, bad := range []string{"", "jobs/", "jobs//", dir + "../", dir + "only"} {
-		if _, err := Clear(t.Context(), store, bad, nil); err == nil || len(store.files) == 0 {
+		if _, err := ClearJob(t.Context(), store, bad, nil); err == nil || len(store.files) == 0 {
 			t.Errorf("%q was cleared", bad)
 		}
 	}
@@ -129,6 +129,6 @@ func TestClear_RejectsADirectoryThatIsNoJobs(t *testing.T) {
 
 func BenchmarkIsOwn(b *testing.B) {
 	for b.Loop() {
-		IsOwn(dir + "only-9f3c0a1b2c3d4e5f/part-1000-b00000")
+		IsOwnFile(dir + "only-9f3c0a1b2c3d4e5f/part-1000-b00000")
 	}
 }

@@ -26,7 +26,7 @@ func FuzzUnmarshal(f *testing.F) {
 		}
 		seeds = append(seeds, seed)
 	}
-	fuzz.Batch{Seeds: seeds, Mutations: 10_000}.Fuzz(f, func(t *testing.T, data []byte) {
+	fuzz.FuzzBatch{Seeds: seeds, Mutations: 10_000}.Fuzz(f, func(t *testing.T, data []byte) {
 		if len(data) == 0 {
 			return
 		}

@@ -21,7 +21,7 @@ func FuzzList(f *testing.F) {
 	if testrun.Nightly() {
 		mutations = 1000
 	}
-	fuzz.Batch{Mutations: mutations, Seeds: fuzz.Texts(
+	fuzz.FuzzBatch{Mutations: mutations, Seeds: fuzz.FuzzSeeds(
 		`<?xml version="1.0" encoding="UTF-8"?><ListBucketResult>`+
 			`<Contents><Key>p/a&amp;b</Key><Size>12</Size><LastModified>2026-01-02T03:04:05.000Z</LastModified></Contents>`+
 			`<Contents><Key>p/c</Key></Contents><IsTruncated>true</IsTruncated><NextContinuationToken>a/b=</NextContinuationToken></ListBucketResult>`,

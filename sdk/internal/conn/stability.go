@@ -13,17 +13,17 @@ type Stability struct {
 }
 
 func (s *Stability) observe(conn net.Conn) {
-	if c, ok := conn.(interface{ Calm() <-chan struct{} }); ok && s.source.Load() == nil {
-		calm := c.Calm
-		s.source.Store(&calm)
+	if c, ok := conn.(interface{ Reliable() <-chan struct{} }); ok && s.source.Load() == nil {
+		reliable := c.Reliable
+		s.source.Store(&reliable)
 	}
 }
 
 // Stable returns a channel that is closed before a connection can fail, or nil if one may fail at
 // any time.
 func (s *Stability) Stable() <-chan struct{} {
-	if calm := s.source.Load(); calm != nil {
-		return (*calm)()
+	if reliable := s.source.Load(); reliable != nil {
+		return (*reliable)()
 	}
 	return nil
 }

@@ -77,8 +77,8 @@ func TestUnmarshal_ErrorsAreThoseOfEncodingJSON(t *testing.T) {
 }
 
 func FuzzUnmarshal_IsEncodingJSON(f *testing.F) {
-	seeds := fuzz.Texts(`{"a":[9007199254740993,1e400,"\\",0.10]}`, `{"a":[9007199254740993,-1.5e3,{"b":"1"}]}`)
-	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
+	seeds := fuzz.FuzzSeeds(`{"a":[9007199254740993,1e400,"\\",0.10]}`, `{"a":[9007199254740993,-1.5e3,{"b":"1"}]}`)
+	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
 		var got, want any
 		if err := json.Unmarshal(doc, &want); err != nil {
 			return

@@ -22,9 +22,9 @@ type Network struct {
 	cut       map[link]chan struct{} // closed when the link heals
 	conns     map[*conn]bool
 
-	calmAfter time.Duration // 0: never
-	lastFault time.Time     // when a link was last cut or restored, or a host killed
-	calm      chan struct{} // closed by the next such event; nil until Calm is called
+	reliableAfter time.Duration // 0: never
+	lastFault     time.Time     // when a link was last cut or restored, or a host killed
+	reliable      chan struct{} // closed by the next such event; nil until Reliable is called
 }
 
 // link is one direction between two hosts.
@@ -120,8 +120,8 @@ func (n *Network) Cut(a, b string) {
 	}
 }
 
-// Mend restores the link between two hosts.
-func (n *Network) Mend(a, b string) {
+// Reconnect restores the link between two hosts.
+func (n *Network) Reconnect(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, l := range []link{{a, b}, {b, a}} {

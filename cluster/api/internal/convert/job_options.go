@@ -55,7 +55,7 @@ func ParseJobOptions(o *apiv1.JobOptions, input *fsmpb.Value, version uint32) ([
 		return nil, err
 	}
 	out.Version = o.GetVersion()
-	if out.Version != "" && version < fsm.VersionSteer {
+	if out.Version != "" && version < fsm.VersionManageJobs {
 		return nil, Refuse(fsm.CodeConflict,
 			"pinning a job to a version requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
 	}
@@ -217,7 +217,7 @@ func ParseUnique(u *apiv1.Unique, input *fsmpb.Value, version uint32) (*fsmpb.Un
 		return nil, Invalid("the unique key is missing, and there is no input to derive it from")
 	}
 	if out.Key == "" {
-		out.Key, out.Derived = inputkey.OfBytes(input.GetInline()), true
+		out.Key, out.Derived = inputkey.InputKeyOfBytes(input.GetInline()), true
 		if blob := input.GetBlob(); blob != nil {
 			out.Key = hex.EncodeToString(blob.GetSha256())
 		}
@@ -232,10 +232,10 @@ func ParseUnique(u *apiv1.Unique, input *fsmpb.Value, version uint32) (*fsmpb.Un
 // normally compute it. Older clients do not, so it is computed here if their key is that of the
 // inline input's bytes.
 func byValue(u *apiv1.Unique, key string, input *fsmpb.Value) string {
-	if u.GetByValue() != "" || input.GetBlob() != nil || key != inputkey.OfBytes(input.GetInline()) {
+	if u.GetByValue() != "" || input.GetBlob() != nil || key != inputkey.InputKeyOfBytes(input.GetInline()) {
 		return u.GetByValue()
 	}
-	return inputkey.OfValue(input.GetInline())
+	return inputkey.InputKeyOfValue(input.GetInline())
 }
 
 func nameAt(what, name string, names []string) (int, error) {

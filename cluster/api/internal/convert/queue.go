@@ -57,7 +57,7 @@ func queueJobs(j *fsm.QueueJobs) *apiv1.QueueJobs {
 }
 
 // Usage converts a count of jobs and their bytes.
-func Usage(t fsm.Tally) *apiv1.JobTally { return &apiv1.JobTally{Jobs: t.Jobs, Bytes: t.Bytes} }
+func Usage(t fsm.JobUsage) *apiv1.JobTally { return &apiv1.JobTally{Jobs: t.Jobs, Bytes: t.Bytes} }
 
 // Queue converts the settings and counts of a queue.
 func Queue(q *fsm.QueueView) *apiv1.Queue {

@@ -105,7 +105,7 @@ func isPlainString(doc []byte) bool {
 
 // InvalidJSON explains why a document failed validation. A well-formed one fails if it is too deep.
 func InvalidJSON(what string, doc []byte) error {
-	if err := jsonsyntax.Check(doc); err != nil && err.Context == jsonsyntax.TooDeep {
+	if err := jsonsyntax.CheckJSON(doc); err != nil && err.Context == jsonsyntax.TooDeep {
 		return Invalid("%s is nested too deeply; the maximum is %d levels", what, NestingMax)
 	}
 	return Invalid("%s is not valid JSON: encode it with encoding/json", what)

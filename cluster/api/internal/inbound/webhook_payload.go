@@ -52,7 +52,7 @@ func ParsePayload(h http.Header, body []byte) ([]byte, error) {
 		}
 		return nil, convert.Invalid("the body is not UTF-8 at byte %d: configure the sender to use JSON in UTF-8", at)
 	}
-	wrong := jsonsyntax.Check(body)
+	wrong := jsonsyntax.CheckJSON(body)
 	if wrong == nil {
 		return nil, convert.Invalid("the body is not JSON: configure the sender to use application/json")
 	}

@@ -58,7 +58,9 @@ func LookOf(state string) Look {
 }
 
 // StateOf returns the one word that pages show for a job: its activity, or else its state.
-func StateOf(j *apiv1.JobStatus) string { return cmp.Or(j.GetActivity().GetState(), glance.State(j)) }
+func StateOf(j *apiv1.JobStatus) string {
+	return cmp.Or(j.GetActivity().GetState(), glance.JobState(j))
+}
 
 // State returns the node's state. A step that waits for its child job has the state of that job.
 func (n *Node) State() string {

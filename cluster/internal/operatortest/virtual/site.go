@@ -112,7 +112,7 @@ func (s *Site) Restore(peers []cluster.Peer) error {
 	if err != nil {
 		return err
 	}
-	restore := cluster.Refound{DataDir: dir, Peers: peers, Logger: slog.New(slog.DiscardHandler)}
+	restore := cluster.Restore{DataDir: dir, Peers: peers, Logger: slog.New(slog.DiscardHandler)}
 	restore.OpenLogs = func(raftDir string) (cluster.LogStores, error) {
 		id := filepath.Base(filepath.Dir(raftDir))
 		return s.machines[id].disk.openLogs(raftDir)

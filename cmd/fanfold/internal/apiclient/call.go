@@ -127,7 +127,7 @@ func (c *Client) retry(ctx context.Context, do func(address string) (progress bo
 		if err == nil || !retriable || ctx.Err() != nil {
 			return c.explain(ctx, err)
 		}
-		info, busy := errorinfo.Of(err), wire.BusyOf(err)
+		info, busy := errorinfo.ErrorInfo(err), wire.BusyOf(err)
 		if progress {
 			deadline = time.Now().Add(c.retryFor)
 		}

@@ -62,7 +62,7 @@ func (c *Client) Submit(ctx context.Context, job *apiv1.Job) (*apiv1.SubmitResul
 
 // leavesOutcomeUnknown reports whether a request that was sent may have had its effect.
 func leavesOutcomeUnknown(err error) bool {
-	if info := errorinfo.Of(err); info != nil {
+	if info := errorinfo.ErrorInfo(err); info != nil {
 		return info.GetCode() == "OUTCOME_UNKNOWN"
 	}
 	if busy := wire.BusyOf(err); busy != nil {

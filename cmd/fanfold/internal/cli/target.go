@@ -83,7 +83,7 @@ func (a *App) resolve() error {
 		name = os.Getenv("FANFOLD_CONTEXT")
 	}
 	if name != "" || (a.Address == "" && !chosen) {
-		file, err := contexts.Read()
+		file, err := contexts.ReadContexts()
 		if err != nil {
 			return exit.With(exit.Usage, "", err)
 		}

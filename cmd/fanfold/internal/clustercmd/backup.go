@@ -213,7 +213,7 @@ func backupOfDisk(
 	if err != nil {
 		return written, "", err
 	}
-	var w fsm.Witness
+	var w fsm.SnapshotMeta
 	written, err = to.WriteBackup(ctx, name, backup.Header{Node: f.disk, Taken: time.Now().UTC()},
 		func(file io.Writer) (err error) {
 			w, err = cluster.SnapshotOfDisk(ctx, f.disk, scratch, logger, file)

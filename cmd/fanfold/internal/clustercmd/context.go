@@ -37,7 +37,7 @@ func contextListCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold context list"),
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
-			file, err := contexts.Read()
+			file, err := contexts.ReadContexts()
 			if err != nil {
 				return err
 			}
@@ -60,7 +60,7 @@ func contextListCmd(a *cli.App) *cobra.Command {
 	}
 }
 
-func currentTarget(file contexts.File) string {
+func currentTarget(file contexts.ContextFile) string {
 	if file.Current == "" {
 		return cli.DefaultAddress
 	}
@@ -74,7 +74,7 @@ func contextUseCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold context use prod"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
-			file, err := contexts.Read()
+			file, err := contexts.ReadContexts()
 			if err != nil {
 				return err
 			}
@@ -94,7 +94,7 @@ func contextDeleteCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold context delete staging"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
-			file, err := contexts.Read()
+			file, err := contexts.ReadContexts()
 			if err != nil {
 				return err
 			}

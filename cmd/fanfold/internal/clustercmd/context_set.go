@@ -28,7 +28,7 @@ func contextSetCmd(a *cli.App) *cobra.Command {
 			"--secret-file can replace --tls and --token; only the secret's path is stored. --tls '', --token ''\n" +
 			"and --secret-file '' clear those settings. The first context becomes the current one.",
 		RunE: func(_ *cobra.Command, args []string) error {
-			file, err := contexts.Read()
+			file, err := contexts.ReadContexts()
 			if err != nil {
 				return err
 			}

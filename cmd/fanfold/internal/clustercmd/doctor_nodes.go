@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/sdk/api/errorinfo"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
@@ -41,7 +41,7 @@ func checkCluster(ctx context.Context, a *cli.App, withEvidence bool) []Finding 
 			found.Result = Warn
 		}
 		all = slices.Concat(all, []Finding{found}, checkBootstrap(p.Status, survey.Given),
-			findings(checks.Node(p.Status)), checkSecretFile(p))
+			findings(checks.NodeChecks(p.Status)), checkSecretFile(p))
 		if a.Target.TLS != "" && p.Status != nil && !apiclient.Relayed(p.Address) {
 			all = append(all, checkNodeCertificate(ctx, a.Target.TLS, p.Address))
 		}
@@ -62,7 +62,7 @@ func checkCluster(ctx context.Context, a *cli.App, withEvidence bool) []Finding 
 		tokens, _, _ := listTokens(ctx, client) // other checks report a cluster that does not respond
 		hasTokens = len(tokens) > 0
 	}
-	all = slices.Concat(all, identities, findings(checks.Cluster(newest, foreign)), []Finding{checkVersions(newest)},
+	all = slices.Concat(all, identities, findings(checks.ClusterChecks(newest, foreign)), []Finding{checkVersions(newest)},
 		checkSafeguards(newest, probes, hasTokens))
 	if hasTokens {
 		all = append(all, checkSecrets(ctx, client, probes, a.Target.SecretInUse())...)
@@ -169,7 +169,7 @@ func checkProbe(p apiclient.Probe) Finding {
 	if p.WrongClock() {
 		return Finding{about, Fail, p.Err.Error(), clockAdvice}
 	}
-	if info := errorinfo.Of(p.Err); info != nil {
+	if info := errorinfo.ErrorInfo(p.Err); info != nil {
 		return Finding{about, Fail, info.GetMessage(), ""}
 	}
 	var name *net.DNSError

@@ -25,7 +25,7 @@ func restoreCmd(a *cli.App) *cobra.Command {
 	from := restorePoint{oneCluster: true}
 	var logStore string
 	var peers []string
-	var f cluster.Refound
+	var f cluster.Restore
 	cmd := &cobra.Command{
 		Use:   "restore FILE|DIR --data DIR (--id ID | --hosts HOST,... | --peers ID=RAFT/API,...)",
 		Short: "Restore a backup as a new cluster",
@@ -69,7 +69,7 @@ of the old cluster first, or both clusters will run the same jobs.`,
 			} else if err := f.MarkUnfinished(); err != nil {
 				return cli.NodeError(err)
 			}
-			var done cluster.Refounded
+			var done cluster.Restored
 			var tokens *fsm.Tokens
 			var missingFiles error
 			v, err := readBackup(cmd.Context(), a, args[0], from,
@@ -128,7 +128,7 @@ func restoredPeers(id string, hosts, peers []string) ([]cluster.Peer, error) {
 }
 
 // stepsAfterRestore says how to start the restored nodes. peers is the value of --peers.
-func stepsAfterRestore(f cluster.Refound, peers []string) (steps []string) {
+func stepsAfterRestore(f cluster.Restore, peers []string) (steps []string) {
 	const start = "start `fanfold server` with --hosts and --secret-file on every host"
 	switch {
 	case f.HasSecret && len(f.Peers) == 0:
@@ -204,7 +204,7 @@ func (p *restorePoint) addFlags(cmd *cobra.Command) {
 		"use the state at this point in time, such as 2026-12-24T18:00:00Z or -10m")
 }
 
-// advanceFunc is the type of cluster.Refound.Advance. It applies recorded changes to a restored
+// advanceFunc is the type of cluster.Restore.Advance. It applies recorded changes to a restored
 // state, and returns the time reached.
 type advanceFunc = func(*fsm.Machine) (time.Time, error)
 

@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -72,7 +72,7 @@ func sampleTop(ctx context.Context, client *apiclient.Client, namespace string) 
 	if err != nil {
 		return nil, nil, err
 	}
-	v = &topView{Leader: s.GetLeaderId(), Nodes: len(s.GetNodes()), Reached: glance.Reached(s.GetNodes())}
+	v = &topView{Leader: s.GetLeaderId(), Nodes: len(s.GetNodes()), Reached: glance.ReachedNodes(s.GetNodes())}
 	queues, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues,
 		&apiv1.ListQueuesRequest{Namespace: namespace})
 	if err != nil {
@@ -88,7 +88,7 @@ func sampleTop(ctx context.Context, client *apiclient.Client, namespace string) 
 		return nil, nil, err
 	}
 	v.Problems = checks.WithProblems(s, problems)
-	v.Queues, v.Workers = glance.Fullest(queues.GetQueues()), workers.GetWorkers()
+	v.Queues, v.Workers = glance.FullestQueues(queues.GetQueues()), workers.GetWorkers()
 	slices.SortStableFunc(v.Workers, func(a, b *apiv1.Worker) int { return cmp.Compare(usedSlots(b), usedSlots(a)) })
 	return v, s.GetCounters(), nil
 }

@@ -220,7 +220,7 @@ func (e *remoteExecutor) stop() error {
 }
 
 func (e *remoteExecutor) clean(ctx context.Context, id string) error {
-	_, err := storefiles.Clear(ctx, e.store, storefiles.JobDir(id), e.cluster)
+	_, err := storefiles.ClearJob(ctx, e.store, storefiles.JobDir(id), e.cluster)
 	return err
 }
 
@@ -242,7 +242,7 @@ func (e *remoteExecutor) collect(ctx context.Context, id string) error {
 			return err
 		}
 		writing := strings.HasPrefix(path.Base(f.Name), storefiles.TempPrefix)
-		if !writing && !e.received[f.Name] && storefiles.IsOwn(f.Name) {
+		if !writing && !e.received[f.Name] && storefiles.IsOwnFile(f.Name) {
 			all = append(all, f.Name)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -40,7 +40,7 @@ key or an earlier step, the answer follows it, and the last rows have the cause.
 }
 
 func explainTable(rows *output.Rows, answer *apiv1.ExplainTaskResponse) {
-	name := glance.Task(answer.GetStep(), answer.GetShard())
+	name := glance.TaskName(answer.GetStep(), answer.GetShard())
 	rows.Add("job", answer.GetId(), answer.GetJobState())
 	rows.Add("task", name, answer.GetState())
 	if answer.GetStale() {

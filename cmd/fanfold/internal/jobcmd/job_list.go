@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // listedErrorBytes limits an error in a list. `job show` prints all of it.
@@ -78,7 +78,7 @@ func jobListTable(rows *output.Rows, jobs []*apiv1.JobStatus) {
 	full := [][]string{{"ID", "WORKFLOW", "STATE", "AGE", "DURATION", "QUEUE", "ACTIVITY", "ERROR", "INPUT"}}
 	brief := [][]string{{"ID", "WORKFLOW", "STATE", "AGE", "INPUT", "NOTE"}}
 	for _, job := range jobs {
-		id, workflow, state := job.GetId(), job.GetWorkflow(), glance.State(job)
+		id, workflow, state := job.GetId(), job.GetWorkflow(), glance.JobState(job)
 		age := output.Age(job.GetCreatedMs(), time.Now())
 		activity := cmp.Or(activityText(job.GetActivity()), replacedText(job), "-")
 		lastError := output.Dash(clip(glance.LastError(job), listedErrorBytes))

@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -81,7 +81,7 @@ func printLogLine(a *cli.App, e *apiv1.TaskLogEntry) error {
 		return a.Printer().Message(e, nil)
 	}
 	at := time.UnixMilli(e.GetLine().GetTimeMs()).UTC().Format("2006-01-02T15:04:05.000Z")
-	name := glance.Task(e.GetStep(), e.GetShard())
+	name := glance.TaskName(e.GetStep(), e.GetShard())
 	if e.GetRun() > 0 {
 		name = fmt.Sprintf("run%d/%s", e.GetRun()+1, name)
 	}

@@ -198,7 +198,7 @@ func taskError(e *apiv1.TaskError) string {
 	if e == nil {
 		return "no error was recorded"
 	}
-	place := glance.Task(e.GetStep(), e.GetShard())
+	place := glance.TaskName(e.GetStep(), e.GetShard())
 	if place != "" {
 		place += ": "
 	}
@@ -207,7 +207,7 @@ func taskError(e *apiv1.TaskError) string {
 
 // errNotFinished returns the error for a job that has no result yet.
 func errNotFinished(job *apiv1.JobStatus) error {
-	return fmt.Errorf("job %s is %s and has no result yet", job.GetId(), glance.State(job))
+	return fmt.Errorf("job %s is %s and has no result yet", job.GetId(), glance.JobState(job))
 }
 
 // encodedNote describes a value that an SDK codec has encoded, or returns "" for a plain value. The

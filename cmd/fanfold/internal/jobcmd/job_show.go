@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -80,7 +80,7 @@ func jobStatusTable(rows *output.Rows, job *apiv1.JobStatus, input []byte) {
 	if key := job.GetKey(); key != "" {
 		rows.Add("key", key)
 	}
-	rows.Add("state", glance.State(job))
+	rows.Add("state", glance.JobState(job))
 	if text := activityText(job.GetActivity()); text != "" {
 		rows.Add("activity", text)
 	}

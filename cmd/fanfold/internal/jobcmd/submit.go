@@ -17,7 +17,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/inputkey"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // submitFlags are the flags of `fanfold submit`.
@@ -146,7 +146,7 @@ func submitJob(ctx context.Context, a *cli.App, f submitFlags, args []string) er
 		return err
 	}
 	if u := options.Unique; u != nil && u.Key == "" {
-		u.ByValue = inputkey.OfValue(input)
+		u.ByValue = inputkey.InputKeyOfValue(input)
 	}
 	job := &apiv1.Job{Id: f.id, Namespace: f.namespace, Workflow: f.workflow, Graph: dag.Encode(graph), Key: f.key, Options: options}
 	if err := f.job.fill(job); err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/offers"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -23,7 +23,7 @@ func noteUnmatched(ctx context.Context, a *cli.App, client *apiclient.Client, li
 		return
 	}
 	for _, s := range limits {
-		if note := offers.Unmatched(s.GetLimit(), answer.GetWorkers()); note != "" {
+		if note := offers.UnmatchedLimit(s.GetLimit(), answer.GetWorkers()); note != "" {
 			fmt.Fprintln(a.Err, "note:", note)
 		}
 	}

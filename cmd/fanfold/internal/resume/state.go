@@ -72,7 +72,7 @@ func Lock(dir string) (io.Closer, error) {
 
 // WriteFile replaces a file atomically, and syncs it.
 func WriteFile(path string, content []byte) error {
-	return syncfile.Write(path, ".new-*", content, 0o600)
+	return syncfile.Replace(path, ".new-*", content, 0o600)
 }
 
 // Unseen is the notice for a failed run that is resumed although nothing visible has changed.

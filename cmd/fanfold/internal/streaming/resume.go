@@ -203,7 +203,7 @@ func (s *session) removeFiles(ctx context.Context, c checkpoint) error {
 	for _, job := range slices.Compact([]string{c.Job, c.Origin}) {
 		if err == nil && job != "" {
 			// The node cannot be asked: it has stopped, or has replaced the one that ran the job.
-			_, err = storefiles.Clear(ctx, store, storefiles.JobDir(job), nil)
+			_, err = storefiles.ClearJob(ctx, store, storefiles.JobDir(job), nil)
 		}
 	}
 	if c.Store != s.checkpoint.Store {

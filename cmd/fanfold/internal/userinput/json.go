@@ -80,7 +80,7 @@ func position(text []byte, at int) string {
 
 // diagnose returns the offset and cause of the first error in invalid JSON.
 func diagnose(text []byte) (at int, cause string) {
-	failed := jsonsyntax.Check(text)
+	failed := jsonsyntax.CheckJSON(text)
 	if failed == nil {
 		return 0, "invalid JSON"
 	}

@@ -77,8 +77,8 @@ func TestJSON_MistakesHavePlaceAndCause(t *testing.T) {
 }
 
 func FuzzJSON(f *testing.F) {
-	seeds := fuzz.Texts(`{"a":1,}`, "\xff\xfe1\x00", "\ufeff[1, {\"a\": null}]\r\n")
-	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, raw []byte) {
+	seeds := fuzz.FuzzSeeds(`{"a":1,}`, "\xff\xfe1\x00", "\ufeff[1, {\"a\": null}]\r\n")
+	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, raw []byte) {
 		doc, err := JSON(raw)
 		if err == nil {
 			if again, err := JSON(doc); err != nil || string(again) != string(doc) {

@@ -24,35 +24,35 @@ type Context struct {
 	Token   string `json:"token,omitempty"`
 }
 
-// File is the contents of the contexts file.
-type File struct {
+// ContextFile is the contents of the contexts file.
+type ContextFile struct {
 	Format   int                `json:"format"`
 	Current  string             `json:"current,omitempty"` // the default context, or ""
 	Contexts map[string]Context `json:"contexts"`
 }
 
 const (
-	format = 1
-	// Variable is the environment variable that overrides the file's path.
-	Variable = "FANFOLD_CONTEXTS"
+	contextsFormat = 1
+	// ContextsVariable is the environment variable that overrides the file's path.
+	ContextsVariable = "FANFOLD_CONTEXTS"
 )
 
-// Path returns the path of the contexts file, which need not exist.
-func Path() (string, error) {
-	if path := os.Getenv(Variable); path != "" {
+// ContextsPath returns the path of the contexts file, which need not exist.
+func ContextsPath() (string, error) {
+	if path := os.Getenv(ContextsVariable); path != "" {
 		return path, nil
 	}
 	dir, err := os.UserConfigDir()
 	if err != nil {
-		return "", fmt.Errorf("cannot locate the contexts file: %w; set %s to its path", err, Variable)
+		return "", fmt.Errorf("cannot locate the contexts file: %w; set %s to its path", err, ContextsVariable)
 	}
 	return filepath.Join(dir, "fanfold", "contexts.json"), nil
 }
 
-// Read reads the contexts file. A missing file counts as empty.
-func Read() (File, error) {
-	f := File{Format: format, Contexts: map[string]Context{}}
-	path, err := Path()
+// ReadContexts reads the contexts file. A missing file counts as empty.
+func ReadContexts() (ContextFile, error) {
+	f := ContextFile{Format: contextsFormat, Contexts: map[string]Context{}}
+	path, err := ContextsPath()
 	if err != nil {
 		return f, err
 	}
@@ -68,8 +68,8 @@ func Read() (File, error) {
 	if err := decoder.Decode(&f); err != nil {
 		return f, fmt.Errorf("%s: %w: fix the file, or delete it and set the contexts again", path, err)
 	}
-	if f.Format != format {
-		return f, fmt.Errorf("%s has format %d, but this version reads format %d", path, f.Format, format)
+	if f.Format != contextsFormat {
+		return f, fmt.Errorf("%s has format %d, but this version reads format %d", path, f.Format, contextsFormat)
 	}
 	if f.Contexts == nil {
 		f.Contexts = map[string]Context{}
@@ -78,8 +78,8 @@ func Read() (File, error) {
 }
 
 // Write replaces the contexts file atomically.
-func (f File) Write() error {
-	path, err := Path()
+func (f ContextFile) Write() error {
+	path, err := ContextsPath()
 	if err != nil {
 		return err
 	}
@@ -90,11 +90,11 @@ func (f File) Write() error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	return syncfile.Write(path, ".contexts-*", append(content, '\n'), 0o600)
+	return syncfile.Replace(path, ".contexts-*", append(content, '\n'), 0o600)
 }
 
 // Get returns the context with the given name.
-func (f File) Get(name string) (Context, error) {
+func (f ContextFile) Get(name string) (Context, error) {
 	c, ok := f.Contexts[name]
 	if ok {
 		return c, nil

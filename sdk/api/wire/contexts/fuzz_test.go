@@ -11,17 +11,17 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
-// FuzzRead checks that a file is either rejected with its path in the error, or survives adding a
+// FuzzReadContexts checks that a file is either rejected with its path in the error, or survives adding a
 // context and a round trip.
-func FuzzRead(f *testing.F) {
+func FuzzReadContexts(f *testing.F) {
 	path := filepath.Join(f.TempDir(), "contexts.json")
-	f.Setenv(Variable, path)
-	fuzz.Batch{Mutations: 500, Seeds: fuzz.Texts(
+	f.Setenv(ContextsVariable, path)
+	fuzz.FuzzBatch{Mutations: 500, Seeds: fuzz.FuzzSeeds(
 		`{"format":1,"current":"prod","contexts":{"prod":{"address":"a:7400,b:7400","tls":"/certs","token":"secret"},"dev":{"address":"c:1"}}}`,
 		`{"format":1,"contexts":null}`,
 	)}.Fuzz(f, func(t *testing.T, content []byte) {
-		fuzz.WriteFile(t, path, content)
-		got, err := Read()
+		fuzz.WriteFuzzFile(t, path, content)
+		got, err := ReadContexts()
 		if err != nil {
 			if !strings.Contains(err.Error(), path) {
 				t.Fatal(err)
@@ -32,7 +32,7 @@ func FuzzRead(f *testing.F) {
 		if err := errors.Join(os.Remove(path), got.Write()); err != nil {
 			t.Fatal(err)
 		}
-		if again, err := Read(); err != nil || !reflect.DeepEqual(got, again) {
+		if again, err := ReadContexts(); err != nil || !reflect.DeepEqual(got, again) {
 			t.Fatalf("%+v came back as %+v, %v", got, again, err)
 		}
 	})

@@ -11,12 +11,12 @@ import (
 	"syscall"
 )
 
-// sync is a variable so that tests can observe it and make it fail.
-var sync = (*os.File).Sync
+// syncFile is a variable so that tests can observe it and make it fail.
+var syncFile = (*os.File).Sync
 
-// Write replaces the file at path. A concurrent reader sees the old content or the new. pattern
+// Replace replaces the file at path. A concurrent reader sees the old content or the new. pattern
 // names the temporary file beside it, as in os.CreateTemp.
-func Write(path, pattern string, content []byte, mode fs.FileMode) error {
+func Replace(path, pattern string, content []byte, mode fs.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(path), pattern)
 	if err != nil {
 		return err
@@ -25,13 +25,13 @@ func Write(path, pattern string, content []byte, mode fs.FileMode) error {
 	if mode != 0o600 { // the mode of CreateTemp; some file systems reject every chmod
 		err = errors.Join(err, f.Chmod(mode))
 	}
-	if err = errors.Join(err, sync(f), f.Close()); err == nil {
+	if err = errors.Join(err, syncFile(f), f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	return syncDir(filepath.Dir(path))
+	return trySyncDir(filepath.Dir(path))
 }
 
 // Rename renames a file within its directory, and syncs the directory.
@@ -39,18 +39,18 @@ func Rename(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(to))
+	return trySyncDir(filepath.Dir(to))
 }
 
-// syncDir syncs a directory where that is possible. Windows and some network file systems cannot,
+// trySyncDir syncs a directory where that is possible. Windows and some network file systems cannot,
 // which must not make them unusable.
-func syncDir(path string) error {
+func trySyncDir(path string) error {
 	if runtime.GOOS == "windows" {
 		return nil
 	}
 	dir, err := os.Open(path)
 	if err == nil {
-		err = errors.Join(sync(dir), dir.Close())
+		err = errors.Join(syncFile(dir), dir.Close())
 	}
 	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) || errors.Is(err, fs.ErrPermission) {
 		return nil

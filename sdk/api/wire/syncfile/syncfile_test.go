@@ -11,7 +11,7 @@ import (
 )
 
 func TestWrite_SyncsTheFileBeforeTheRenameAndTheDirectoryAfterIt(t *testing.T) {
-	t.Cleanup(func() { sync = (*os.File).Sync })
+	t.Cleanup(func() { syncFile = (*os.File).Sync })
 	for _, c := range []struct {
 		name                  string
 		fileErr, dirErr, want error
@@ -28,7 +28,7 @@ func TestWrite_SyncsTheFileBeforeTheRenameAndTheDirectoryAfterIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		var syncs string
-		sync = func(f *os.File) error {
+		syncFile = func(f *os.File) error {
 			content, _ := os.ReadFile(path)
 			if f.Name() == dir {
 				syncs += "dir:" + string(content) + " "
@@ -37,7 +37,7 @@ func TestWrite_SyncsTheFileBeforeTheRenameAndTheDirectoryAfterIt(t *testing.T) {
 			syncs += "file:" + string(content) + " "
 			return c.fileErr
 		}
-		if err := Write(path, ".new-*", []byte("new"), 0o644); !errors.Is(err, c.want) || syncs != c.syncs {
+		if err := Replace(path, ".new-*", []byte("new"), 0o644); !errors.Is(err, c.want) || syncs != c.syncs {
 			t.Errorf("%s: got %v after %q, want %v after %q", c.name, err, syncs, c.want, c.syncs)
 		}
 		if files, _ := os.ReadDir(dir); len(files) != 1 {

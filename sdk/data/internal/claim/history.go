@@ -158,7 +158,7 @@ func SweepHistory(ctx context.Context, blobs store.Store) error {
 		if err != nil || file.Name >= kept {
 			return err
 		}
-		if storefiles.IsOwn(file.Name) {
+		if storefiles.IsOwnFile(file.Name) {
 			if err := blobs.Remove(ctx, file.Name); err != nil {
 				return err
 			}

@@ -135,8 +135,8 @@ func TestSharing_ReadsWhatWasWritten(t *testing.T) {
 // FuzzCodecs checks that any bytes are either reported as damaged or out of range, or decode to a
 // value that survives a round trip.
 func FuzzCodecs(f *testing.F) {
-	seeds := fuzz.Texts("\x03\x01x\x00\x05hello", "\x03\x0a\x03\xc8\x01", "\xc8\x01", "\x80\x00\x00\x00\x00\x00\x00\x05")
-	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
+	seeds := fuzz.FuzzSeeds("\x03\x01x\x00\x05hello", "\x03\x0a\x03\xc8\x01", "\xc8\x01", "\x80\x00\x00\x00\x00\x00\x00\x05")
+	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
 		damagedOrStable(t, ForValue[[]string](), b)
 		damagedOrStable(t, ForValue[[]int](), b)
 		damagedOrStable(t, ForValue[int16](), b)

@@ -37,7 +37,7 @@ func FuzzCursor(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	fuzz.Batch{Seeds: [][]byte{seed}, Mutations: 1000}.Fuzz(f, func(t *testing.T, file []byte) {
+	fuzz.FuzzBatch{Seeds: [][]byte{seed}, Mutations: 1000}.Fuzz(f, func(t *testing.T, file []byte) {
 		if got, err := read(file); !errors.Is(err, ErrDamaged) && (err != nil || !slices.Equal(got, want)) {
 			t.Fatalf("%q, %v", got, err)
 		}
