@@ -6,9 +6,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/backup"
-	"github.com/fanfold/fanfold/cluster/internal/restorable"
+	"github.com/fanfold/fanfold/cluster/internal/restorewindow"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -22,12 +21,12 @@ func (n *Node) changesAfter(after uint64) (changes []byte, err error) {
 	// Just after a snapshot is installed, the log may contain entries that were never committed. If
 	// it has the state's last entry, all earlier entries are correct too.
 	if holds, err := n.logs.Holds(applied, term); !holds {
-		return nil, cmp.Or(err, api.ErrLogCut)
+		return nil, cmp.Or(err, backup.ErrLogCut)
 	}
 	for index := after + 1; index <= applied && len(changes) < backup.ChangesEnough; index++ {
 		var entry raft.Log
 		if err := n.logs.GetLog(index, &entry); errors.Is(err, raft.ErrLogNotFound) {
-			return nil, api.ErrLogCut
+			return nil, backup.ErrLogCut
 		} else if err != nil {
 			return nil, err
 		}
@@ -54,7 +53,7 @@ func (n *Node) noteBackup(index uint64) {
 // noteRestorable implements api.Config.Restorable. An entry is acknowledged after it is appended, so
 // a backup has everything that was acknowledged before the first entry that it lacks was appended.
 func (n *Node) noteRestorable(index uint64, askedMS int64) {
-	var report restorable.Report
+	var report restorewindow.Report
 	var next raft.Log
 	switch applied, _ := n.Machine().Applied(); {
 	case index == 0:

@@ -8,7 +8,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -57,7 +56,7 @@ func TestChangesAfter_LeadToTheStateAndOpenNoCluster(t *testing.T) {
 		}
 
 		must(n.instance.Load().raft.Snapshot().Error())
-		if _, err := n.changesAfter(0); !errors.Is(err, api.ErrLogCut) {
+		if _, err := n.changesAfter(0); !errors.Is(err, backup.ErrLogCut) {
 			t.Errorf("of a log that was cut: %v", err)
 		}
 	})

@@ -14,17 +14,17 @@ import (
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/checks"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/cluster/internal/tokenprobe"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/cluster/secret"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // bootstrapOrJoin decides whether a node with an empty data directory bootstraps a cluster or joins
@@ -82,7 +82,7 @@ func (n *Node) bootstrapOrJoin(ctx context.Context) error {
 // the current time.
 func gist(err error) string {
 	if secret.BlamesClock(err) {
-		return checks.AbsentOtherClock
+		return statusview.AbsentOtherClock
 	}
 	return err.Error()
 }
@@ -116,11 +116,11 @@ func (n *Node) pollSeeds(ctx context.Context) (poll peerPoll, err error) {
 		switch code := connect.CodeOf(unreachable); {
 		case secret.BlamesClock(unreachable):
 			n.dialed.Disconnect(address) // the peer checks a certificate once for each connection
-			poll.absent = append(poll.absent, peer+" "+checks.AbsentOtherClock)
+			poll.absent = append(poll.absent, peer+" "+statusview.AbsentOtherClock)
 			poll.foreign = true
 			err = fmt.Errorf("the clocks of %s and this node differ; correct the wrong one: %w", peer, unreachable)
 		case errors.Is(unreachable, secret.ErrOther), n.cfg.hasSecret() && lacksCredential(unreachable):
-			poll.absent = append(poll.absent, peer+" "+checks.AbsentOtherSecret)
+			poll.absent = append(poll.absent, peer+" "+statusview.AbsentOtherSecret)
 			poll.foreign = true
 			err = fmt.Errorf("%s has another secret than this node: give all nodes the same secret file", peer)
 		case code == connect.CodeUnauthenticated || code == connect.CodePermissionDenied:
@@ -137,7 +137,7 @@ func (n *Node) pollSeeds(ctx context.Context) (poll peerPoll, err error) {
 			if unlisted := n.checkListedCluster(address, status, unlistedMembers); unlisted != nil {
 				unlistedMembers = append(unlistedMembers, status)
 				n.dialed.Disconnect(address) // the name may resolve differently next time
-				poll.absent = append(poll.absent, peer+" "+checks.AbsentOtherCluster)
+				poll.absent = append(poll.absent, peer+" "+statusview.AbsentOtherCluster)
 				err = unlisted
 				continue
 			}
@@ -151,7 +151,7 @@ func (n *Node) pollSeeds(ctx context.Context) (poll peerPoll, err error) {
 				n.dialed.Disconnect(address) // the name may resolve differently next time
 				err = differs
 				if n.cfg.hasSecret() {
-					poll.absent = append(poll.absent, peer+" "+checks.AbsentOtherList)
+					poll.absent = append(poll.absent, peer+" "+statusview.AbsentOtherList)
 					err = fmt.Errorf("the nodes differ in --hosts, which stands for --peers: %w", differs)
 				}
 			} else {
@@ -164,7 +164,7 @@ func (n *Node) pollSeeds(ctx context.Context) (poll peerPoll, err error) {
 
 // lacksCredential reports whether another node has not accepted this node's certificate.
 func lacksCredential(err error) bool {
-	return subcode.Of(errorinfo.ErrorInfo(err)) == subcode.TokenRequired
+	return subcode.Of(wire.ErrorInfo(err)) == subcode.TokenRequired
 }
 
 // prepareJoin has the leader of an existing cluster commit the removal of any former member with

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/engine"
-	"github.com/fanfold/fanfold/engine/boottime"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -30,7 +29,7 @@ func peerTimeOf(s *apiv1.ClusterStatusResponse, roundTrip time.Duration) (t peer
 		return t
 	}
 	since := roundTrip.Milliseconds() / 2
-	t.clock = engine.Reading{WallMS: s.GetNowMs() + since, At: boottime.Now()}
+	t.clock = engine.Reading{WallMS: s.GetNowMs() + since, At: engine.Uptime()}
 	if s.GetElapsedMs() != 0 {
 		t.nowMS, t.wallMS = s.GetElapsedMs()+since, s.GetWallMs()+since
 	}
@@ -106,7 +105,7 @@ func (n *Node) clocksAhead() map[string]time.Duration {
 		return nil
 	}
 	ahead := map[string]time.Duration{n.cfg.NodeID: time.Duration(n.cfg.Now().UnixMilli()-wallMS) * time.Millisecond}
-	up := boottime.Now()
+	up := engine.Uptime()
 	for _, peer := range n.peers.all() {
 		if r := peer.time.clock; r != (engine.Reading{}) {
 			ahead[peer.id] = time.Duration(r.WallMS-wallMS)*time.Millisecond + up - r.At

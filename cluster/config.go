@@ -17,13 +17,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cluster/internal/api"
 	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/sso"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
-	"github.com/fanfold/fanfold/cluster/people"
-	"github.com/fanfold/fanfold/cluster/zones"
+	"github.com/fanfold/fanfold/cluster/tzdata"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
@@ -83,7 +83,7 @@ type Config struct {
 	// Token authorizes this node to join a cluster that requires tokens. Members do not need it.
 	Token string
 	// People configures the sign-in of users to the dashboard (single sign-on); nil disables it.
-	People *people.People
+	People *sso.Config
 	// NoAudit disables the audit log while this node leads.
 	NoAudit bool
 	// NoGivingWay disables the throttling of noisy namespaces while this node leads
@@ -200,8 +200,8 @@ type Config struct {
 	// Version is shown in the cluster's status.
 	Version string
 
-	maxVersion uint32                // newest cluster version supported; fsm.Version, except in tests
-	zones      func() zones.Database // zones.Newest, except in tests
+	maxVersion uint32                 // newest cluster version supported; fsm.Version, except in tests
+	zones      func() tzdata.Database // tzdata.Newest, except in tests
 
 	stateCheckBytes uint64 // the constant of that name, except in tests
 
@@ -247,7 +247,7 @@ func (c Config) withDefaults() (Config, error) {
 		c.listenRaft = net.Listen
 	}
 	if c.zones == nil {
-		c.zones = zones.Newest
+		c.zones = tzdata.Newest
 	}
 	if c.maxVersion == 0 {
 		c.maxVersion = fsm.Version

@@ -10,10 +10,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/offline"
-	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // fuzzFile writes a small file of the data directory, and reads mutations of it.
@@ -26,7 +26,7 @@ func fuzzFile(f *testing.F, name string, write func(vfs.FS) error, read func(*te
 	if err != nil {
 		f.Fatal(err)
 	}
-	fuzz.FuzzBatch{Seeds: [][]byte{seed}}.Fuzz(f, func(t *testing.T, content []byte) {
+	testrun.FuzzBatch{Seeds: [][]byte{seed}}.Fuzz(f, func(t *testing.T, content []byte) {
 		if err := atomicfile.WriteFile(fs, "/", name, bytes.Clone(content)); err != nil {
 			t.Fatal(err)
 		}

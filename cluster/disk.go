@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cluster/internal/api"
 	"github.com/fanfold/fanfold/cluster/internal/diskspace"
 )
 

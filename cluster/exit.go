@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"

@@ -13,11 +13,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/replica"
-	"github.com/fanfold/fanfold/cluster/wal"
+	"github.com/fanfold/fanfold/cluster/internal/wal"
 	"github.com/fanfold/fanfold/fsm"
 )
 

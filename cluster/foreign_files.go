@@ -7,12 +7,12 @@ import (
 	"io"
 	"os"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
-	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 )
 
 // A data directory may be shared with the user's files, as in `--data .`. Once it has a node.json,
@@ -131,7 +131,7 @@ func (c *Config) hasHistory() bool {
 		return false
 	}
 	defer f.Close()
-	_, err = history.Decode(f, "")
+	_, err = metrichistory.Decode(f, "")
 	return err == nil
 }
 

@@ -18,11 +18,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
-	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 )
 
 // userFiles maps the paths of a user's files below a directory to their content.
@@ -208,7 +208,7 @@ func TestOpen_RefusesToOverwriteAnotherFile(t *testing.T) {
 }
 
 func TestOpen_AcceptsANodesOwnFilesWithoutItsIdentity(t *testing.T) {
-	charts, err := history.New().Encode()
+	charts, err := metrichistory.New().Encode()
 	if err != nil {
 		t.Fatal(err)
 	}

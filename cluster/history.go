@@ -7,9 +7,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/history"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 )
 
 const (
@@ -21,7 +21,7 @@ const (
 
 // openHistory loads the metrics history. It is only statistics, so the node starts without it too.
 func (n *Node) openHistory() {
-	n.history.Store = history.New()
+	n.history.Store = metrichistory.New()
 	if n.cfg.Reliable != nil { // a test may sleep for years of virtual time
 		return
 	}
@@ -29,8 +29,8 @@ func (n *Node) openHistory() {
 	f, err := n.cfg.FS.Open(n.cfg.FS.PathJoin(n.cfg.DataDir, historyFile))
 	if err == nil {
 		defer f.Close()
-		var loaded *history.Store
-		if loaded, err = history.Decode(f, m.ClusterID()); err == nil {
+		var loaded *metrichistory.Store
+		if loaded, err = metrichistory.Decode(f, m.ClusterID()); err == nil {
 			n.history.Store = loaded
 			n.restorable.Add(loaded.Backup(), n.cfg.Now())
 		}
@@ -59,7 +59,7 @@ func (n *Node) recordHistory(ctx context.Context) error {
 			return nil
 		}
 		s := n.Status()
-		unsaved = n.history.Record(history.Moment{WallMS: cmp.Or(s.WallMS, s.ClockMS), Cluster: s.ClusterID, Leader: s.LeaderID, Term: s.Term}) || unsaved
+		unsaved = n.history.Record(metrichistory.Moment{WallMS: cmp.Or(s.WallMS, s.ClockMS), Cluster: s.ClusterID, Leader: s.LeaderID, Term: s.Term}) || unsaved
 		n.history.Follow(n.replica.Machine(), 0) // a snapshot replaces the machine
 		reported, urgent := n.history.Store.SetBackup(s.Restorable)
 		unsaved = unsaved || reported

@@ -8,12 +8,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/checks"
+	"github.com/fanfold/fanfold/cluster/statusview"
 )
 
 // A node's lag is how long ago another node applied the oldest entry that it has not applied yet.
 // Readiness, the failures tolerated and the choice of a new leader all compare it with
-// checks.MaxLag.
+// statusview.MaxLag.
 //
 // Counting entries would not do: 300 large ones can take minutes to send, and 10,000 small ones a
 // second. Nor would a lack of progress, because a node on a slow link advances while it falls
@@ -101,7 +101,7 @@ func (n *Node) markProgress() {
 // a node must catch up as it does after a start. One that hovers around the limit would otherwise
 // flap, and a load balancer would cut its workers' streams each time.
 func (n *Node) unreadyLag() time.Duration {
-	limit := checks.MaxLag
+	limit := statusview.MaxLag
 	if n.lagging.Load() {
 		limit = maxCatchUpLag
 	}
@@ -132,13 +132,13 @@ func (n *Node) ownLag() time.Duration {
 type handicap struct {
 	diverged bool          // it would give up leadership at once
 	silent   bool          // its API does not respond
-	lag      time.Duration // 0 below checks.MaxLag; writes would wait until it has caught up
+	lag      time.Duration // 0 below statusview.MaxLag; writes would wait until it has caught up
 	slowDisk bool
 }
 
 func (n *Node) handicapOf(s raft.Server) handicap {
 	h := handicap{silent: n.peers.silent(string(s.ID))}
-	if lag := n.peerLag(string(s.ID)); lag >= checks.MaxLag {
+	if lag := n.peerLag(string(s.ID)); lag >= statusview.MaxLag {
 		h.lag = lag
 	}
 	if peer, fresh := n.peers.get(string(s.ID)); fresh {

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/internal/bulk"
-	"github.com/fanfold/fanfold/cluster/internal/delivery"
 	"github.com/fanfold/fanfold/cluster/internal/diskspace"
+	"github.com/fanfold/fanfold/cluster/internal/webhooksender"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/sdk/webhook"
@@ -222,6 +222,6 @@ func (i *instance) startDeliveries(ctx context.Context, e *engine.Engine) (stop 
 	guard := &webhook.Guard{Allow: n.cfg.WebhookAllow, Resolve: n.cfg.WebhookResolve, Dial: n.cfg.WebhookDial}
 	machine, sender := n.replica.Machine(), webhook.NewSender(guard, n.now)
 	return spawn(ctx, func(ctx context.Context) {
-		delivery.Run(ctx, e, machine, sender, n.cfg.plan().Deliveries, n.clock, n.logger)
+		webhooksender.Run(ctx, e, machine, sender, n.cfg.plan().Deliveries, n.clock, n.logger)
 	})
 }

@@ -16,10 +16,10 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cluster/internal/api"
 	"github.com/fanfold/fanfold/cluster/internal/capacity"
+	"github.com/fanfold/fanfold/cluster/internal/conndrain"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/drain"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/raftadapter"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
@@ -249,8 +249,8 @@ func (n *Node) serveAPI(ctx context.Context) error {
 
 // startDrainer makes clients verify this node again when it drops a secret.
 func (n *Node) startDrainer(ctx context.Context) (stop func()) {
-	policy := drain.Policy{Drain: n.secure.MayTrustDroppedSecret, Replace: n.secure.NeedsOlderSecret}
-	drainer := drain.Attach(n.server, policy)
+	policy := conndrain.Policy{Drain: n.secure.MayTrustDroppedSecret, Replace: n.secure.NeedsOlderSecret}
+	drainer := conndrain.Attach(n.server, policy)
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { drainer.Run(ctx) })

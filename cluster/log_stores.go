@@ -6,10 +6,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
-	"github.com/fanfold/fanfold/cluster/wal"
+	"github.com/fanfold/fanfold/cluster/internal/wal"
 )
 
 // ErrInUse is returned for a data directory that another process has open.

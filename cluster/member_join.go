@@ -10,8 +10,8 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/dag/subcode"
-	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 const joinRetry = 300 * time.Millisecond
@@ -40,7 +40,7 @@ func (n *Node) askToJoin(ctx context.Context, i *instance, found survey) error {
 	case err == nil:
 		n.logger.Info("joined the cluster", "through", through.address)
 		return n.changeIdentity(func(id *datadir.Identity) { id.Joining = false })
-	case found.leader != nil && subcode.Of(errorinfo.ErrorInfo(err)) == subcode.NodeRemoved:
+	case found.leader != nil && subcode.Of(wire.ErrorInfo(err)) == subcode.NodeRemoved:
 		return n.acceptRemoval(found.leader.NodeId)
 	case errors.Is(err, ErrMisfit):
 		return err

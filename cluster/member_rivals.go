@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/rivals"
+	"github.com/fanfold/fanfold/cluster/internal/foreigncluster"
 	"github.com/fanfold/fanfold/engine"
 )
 
@@ -59,9 +59,9 @@ func (i *instance) whileUnblocked(ctx context.Context, serve func(context.Contex
 func (i *instance) checkRivals(ctx context.Context) (blocked bool) {
 	n := i.node
 	previous := n.strangers.rivals
-	var found []rivals.Rival
+	var found []foreigncluster.Rival
 	if i.expectsFirstPeer() {
-		found = rivals.Find(ctx, n.forwarding, n.seedAddresses(), n.ClusterID(), previous)
+		found = foreigncluster.Find(ctx, n.forwarding, n.seedAddresses(), n.ClusterID(), previous)
 	}
 	n.strangers.rivals = found
 	if len(found) == 0 {
@@ -89,7 +89,7 @@ func (n *Node) blocked() string {
 	return ""
 }
 
-func (n *Node) rivalMessage(found []rivals.Rival) string {
+func (n *Node) rivalMessage(found []foreigncluster.Rival) string {
 	var others []string
 	for _, rival := range found {
 		others = append(others, rival.String())

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/cluster/internal/rivals"
+	"github.com/fanfold/fanfold/cluster/internal/foreigncluster"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
@@ -85,7 +85,7 @@ func TestRivals_CopiesOfOneBackupBlockEachOtherUntilOneIsLeft(t *testing.T) {
 		w.awaitBlocked(first, "n2:2")
 
 		w.stop("n2")
-		time.Sleep(rivals.TTL / 2)
+		time.Sleep(foreigncluster.TTL / 2)
 		if first.blocked() == "" {
 			t.Error("a short silence has released it")
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/rivals"
+	"github.com/fanfold/fanfold/cluster/internal/foreigncluster"
 )
 
 // This file handles nodes of other clusters. A member only warns of them: it has its cluster's data,
@@ -31,7 +31,7 @@ const (
 
 // strangers records the contacts with other clusters.
 type strangers struct {
-	rivals  []rivals.Rival         // only checkRivals uses them, in one goroutine at a time
+	rivals  []foreigncluster.Rival // only checkRivals uses them, in one goroutine at a time
 	blocked atomic.Pointer[string] // the message about them; nil: there are none
 
 	mu        sync.Mutex

@@ -14,20 +14,20 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/fanfold/fanfold/cluster/api"
-	"github.com/fanfold/fanfold/cluster/dashboard"
+	"github.com/fanfold/fanfold/cluster/internal/api"
 	"github.com/fanfold/fanfold/cluster/internal/capacity"
+	"github.com/fanfold/fanfold/cluster/internal/dashboard"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/cluster/internal/diskspace"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
-	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
+	"github.com/fanfold/fanfold/cluster/internal/metrics"
 	"github.com/fanfold/fanfold/cluster/internal/problems"
 	"github.com/fanfold/fanfold/cluster/internal/replica"
-	"github.com/fanfold/fanfold/cluster/internal/restorable"
+	"github.com/fanfold/fanfold/cluster/internal/restorewindow"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
-	"github.com/fanfold/fanfold/cluster/metrics"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -41,7 +41,7 @@ type Node struct {
 	cfg           Config
 	logger        *slog.Logger
 	replica       *replica.Replica
-	history       history.Recorder
+	history       metrichistory.Recorder
 	logs          *logstore.GuardedLog
 	timedLog      *logstore.TimedLog
 	latencies     *metrics.Latencies
@@ -60,7 +60,7 @@ type Node struct {
 	hashes        recentHashes
 	checks        *stateChecks
 	peers         peerStatuses
-	restorable    restorable.Tracker
+	restorable    restorewindow.Tracker
 	progress      applyProgress
 	timeline      timeline
 	handover      handover

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/internal/diskspace"
-	"github.com/fanfold/fanfold/cluster/internal/restorable"
+	"github.com/fanfold/fanfold/cluster/internal/restorewindow"
 	"github.com/fanfold/fanfold/cluster/internal/tokenprobe"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
@@ -242,7 +242,7 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 		return peerStatus{}, fmt.Errorf("cluster: %s is node %s of cluster %s", apiAddress, s.GetNodeId(), theirs)
 	}
 	p := s.GetProtection()
-	n.restorable.Add(restorable.Report{UntilMS: p.GetRestorableUntilMs(), BrokenMS: p.GetBackupBrokenMs()}, n.now())
+	n.restorable.Add(restorewindow.Report{UntilMS: p.GetRestorableUntilMs(), BrokenMS: p.GetBackupBrokenMs()}, n.now())
 	peer := peerStatus{
 		id: s.GetNodeId(), applied: s.GetAppliedIndex(), maxVersion: max(1, s.GetNewestVersion()),
 		disk: diskspace.Report{Low: s.GetDiskFull()}, at: time.Now(),

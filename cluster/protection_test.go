@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/dashboard"
+	"github.com/fanfold/fanfold/cluster/internal/dashboard"
 )
 
 func TestProtection_EveryNodeShowsWhatTheBackupToldOne(t *testing.T) {

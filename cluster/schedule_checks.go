@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/zones"
+	"github.com/fanfold/fanfold/cluster/tzdata"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -29,7 +29,7 @@ const (
 type zoneUpdater struct {
 	engine            *engine.Engine
 	machine           *fsm.Machine
-	newest            func() zones.Database
+	newest            func() tzdata.Database
 	logger            *slog.Logger
 	waitWhileReliable func(context.Context)
 	// set after one scan per process for schedules from before version 2, whose rules the state may

@@ -6,14 +6,14 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/fanfold/fanfold/cluster/zones"
+	"github.com/fanfold/fanfold/cluster/tzdata"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
 // machineZones returns a host database of the given release, in which Berlin has the rules of the
 // zone like.
-func machineZones(t *testing.T, release, like string) func() zones.Database {
-	rules, err := zones.Load(like)
+func machineZones(t *testing.T, release, like string) func() tzdata.Database {
+	rules, err := tzdata.Load(like)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,13 +27,13 @@ func machineZones(t *testing.T, release, like string) func() zones.Database {
 			t.Fatal(err)
 		}
 	}
-	return func() zones.Database { return zones.NewestOf(dir) }
+	return func() tzdata.Database { return tzdata.NewestOf(dir) }
 }
 
 // Each host has different rules. The states must stay equal, and a leader with older rules must
 // change nothing.
 func TestZones_SchedulesFollowTheNewestRulesOfALeader(t *testing.T) {
-	databases := map[string]func() zones.Database{
+	databases := map[string]func() tzdata.Database{
 		"n1": machineZones(t, "2001a", "Asia/Tokyo"), "n2": machineZones(t, "2098a", "Europe/London"), "n3": machineZones(t, "2099a", "Europe/Athens"),
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -67,7 +67,7 @@ func TestZones_SchedulesFollowTheNewestRulesOfALeader(t *testing.T) {
 			ZoneData: rules, ZoneRelease: from, Graph: oneStep, Input: &fsmpb.Value{Inline: []byte("1")}}); err != nil {
 			t.Fatal(err)
 		}
-		if got := release(leader); got != zones.Release {
+		if got := release(leader); got != tzdata.Release {
 			t.Errorf("set by a machine that has an old release, the schedule goes by %q; want that of the program", got)
 		}
 		for _, to := range []struct{ id, want string }{{"n2", "2098a"}, {"n3", "2099a"}, {"n2", "2099a"}, {"n1", "2099a"}} {

@@ -19,7 +19,6 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/fanfold/fanfold/cluster/secret"
-	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -214,7 +213,7 @@ func TestSecret_DroppingOneEndsStreamsButNoSession(t *testing.T) {
 		if len(ended) == 0 {
 			t.Fatal("the stream has outlived the secret")
 		}
-		if err := <-ended; errorinfo.ErrorInfo(err).GetCode() != "NO_LEADER" {
+		if err := <-ended; wire.ErrorInfo(err).GetCode() != "NO_LEADER" {
 			t.Errorf("got %v, want NO_LEADER, which every SDK retries", err)
 		}
 		_, err := w.status(client) // this response tells it to hang up

@@ -17,7 +17,7 @@ import (
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/fsmtest"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -69,9 +69,9 @@ func TestDamage_ANodeThatLacksARecordStopsAndAcknowledgesNothing(t *testing.T) {
 		tag   byte
 		leads bool
 	}{
-		{"a job on the leader", record.TagJob, true},
-		{"a job on a follower", record.TagJob, false},
-		{"a graph on the leader", record.KeyGraph(record.GraphHash{})[0], true},
+		{"a job on the leader", fsmtest.TagJob, true},
+		{"a job on a follower", fsmtest.TagJob, false},
+		{"a graph on the leader", fsmtest.TagGraph, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

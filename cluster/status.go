@@ -3,7 +3,7 @@ package cluster
 import (
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cluster/internal/api"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 )

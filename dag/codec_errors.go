@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/fanfold/fanfold/dag/jsonsyntax"
 	"github.com/fanfold/fanfold/dag/portable"
 )
 
@@ -33,7 +32,7 @@ func (e *decodeError) UnknownField() string { return e.unknownField }
 // says that unknown fields were disallowed.
 func explain[T any](cause error, data []byte, strict bool) error {
 	padded := append(bytes.Clone(data), ' ') // a token that is cut off counts as followed by a space
-	if mistake := jsonsyntax.CheckJSON(padded); mistake != nil {
+	if mistake := portable.CheckJSON(padded); mistake != nil {
 		mistake.Char = rune(padded[mistake.Offset]) // the stored texts name a byte
 		return &decodeError{text: mistake.Error(), cause: cause}
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // FuzzDecode checks that every accepted graph survives a round trip, is in topological order, and
@@ -27,7 +27,7 @@ func FuzzDecode(f *testing.F) {
 	seeds = append(seeds, []byte(`{"v":1,"name":"w","steps":[{"name":"a","kind":"map","task":"t",`+
 		`"input":{"op":"chunk","n":2,"of":{"op":"const","value":[ "<" ]}},"options":{"priority":3,"retry":{"jitter_percent":-1}}}],`+
 		`"output":{"op":"object","fields":[{"name":"&","of":{"op":"input"}}]}}`))
-	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, data []byte) {
+	testrun.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, data []byte) {
 		g, err := Decode(data)
 		if err != nil {
 			return
@@ -72,9 +72,9 @@ func readBack(t *testing.T, g *Graph) {
 // FuzzScan checks that Check accepts exactly what encoding/json accepts, for any window size, and
 // that it reports the first byte that cannot be part of valid JSON.
 func FuzzScan(f *testing.F) {
-	seeds := fuzz.FuzzSeeds(`{"a":[1,-2.5e+3,true,null],"\u00e9":"\n"}`, `[[],{},"",0]`, `[1,22,"a","b\\n",0,3.5,"c",4 ,5]`, `[1,2x,3]`,
+	seeds := testrun.FuzzSeeds(`{"a":[1,-2.5e+3,true,null],"\u00e9":"\n"}`, `[[],{},"",0]`, `[1,22,"a","b\\n",0,3.5,"c",4 ,5]`, `[1,2x,3]`,
 		`[1,"a\x01",3]`, `[7,8`, ` 1 `, `[1,]`, `01`, `"\x"`, "\"\x01\"", "[1\x00]", ``, `-`)
-	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
+	testrun.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
 		err := Check(Bytes(doc))
 		if want := json.Valid(doc); (err == nil) != want {
 			t.Fatalf("%q: %v, encoding/json says %v", doc, err, want)

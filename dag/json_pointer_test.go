@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func TestPartitionOf(t *testing.T) {
@@ -41,7 +41,7 @@ func FuzzPartitionOf(f *testing.F) {
 			seeds = append(seeds, []byte(pointer+"\n"+doc))
 		}
 	}
-	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
+	testrun.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
 		pointer, text, _ := strings.Cut(string(b), "\n")
 		doc := []byte(text)
 		if !ValidPointer(pointer) {

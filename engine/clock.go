@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fanfold/fanfold/engine/boottime"
+	"github.com/fanfold/fanfold/engine/internal/boottime"
 )
 
 // A cluster has two times, both in Unix milliseconds. Durations (delays, retries, timeouts) use the
@@ -221,3 +221,6 @@ func (c *Clock) correct(gap time.Duration, twoTimes bool) {
 // wholeMillis truncates to whole milliseconds, so that the two times keep a constant distance when
 // they are reported in milliseconds.
 func wholeMillis(us int64) int64 { return us - us%1000 }
+
+// Uptime reads a monotonic clock that keeps counting while the machine is suspended.
+func Uptime() time.Duration { return boottime.Now() }

@@ -141,7 +141,7 @@ type Engine struct {
 	lanes     [classes][]*lane // the non-empty lanes, in order of service
 	dequeued  []dequeued       // scratch space of fill
 	senders   senders
-	throttle  throttle
+	throttle  throttler
 	inFlight  []*entry        // proposed, oldest first; at most Depth plus the throttled ones
 	proposed  uint64          // entries proposed in this term
 	settled   uint64          // entries applied in this term
@@ -174,7 +174,7 @@ func New(cfg Config) (*Engine, error) {
 		inbox:       newInbox([classes]load{urgent: limit, bulk: limit}),
 		admission:   newAdmission(),
 		throttleLog: throttleLog{last: map[string]time.Duration{}},
-		throttle:    throttle{turns: newTurns(cfg)},
+		throttle:    throttler{turns: newTurns(cfg)},
 		created:     time.Now(),
 		doneC:       make(chan outcome, cfg.Depth+balancedDepth),
 		verifiedC:   make(chan error, 1),

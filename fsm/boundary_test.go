@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 )
 
 func TestFeatures_DoNotUseMachineFields(t *testing.T) {

@@ -8,26 +8,26 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/fanfold/fanfold/fsm/audit"
-	"github.com/fanfold/fanfold/fsm/batches"
-	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/audit"
+	"github.com/fanfold/fanfold/fsm/internal/batches"
 	"github.com/fanfold/fanfold/fsm/internal/catalog"
+	"github.com/fanfold/fanfold/fsm/internal/deadletter"
 	"github.com/fanfold/fanfold/fsm/internal/journal"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/namespaces"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/queues"
+	"github.com/fanfold/fanfold/fsm/internal/schedules"
+	"github.com/fanfold/fanfold/fsm/internal/signals"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/tasklog"
+	"github.com/fanfold/fanfold/fsm/internal/tokens"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/unique"
+	"github.com/fanfold/fanfold/fsm/internal/webhooks"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
-	"github.com/fanfold/fanfold/fsm/namespaces"
-	"github.com/fanfold/fanfold/fsm/queues"
-	"github.com/fanfold/fanfold/fsm/schedules"
-	"github.com/fanfold/fanfold/fsm/signals"
-	"github.com/fanfold/fanfold/fsm/tasklog"
-	"github.com/fanfold/fanfold/fsm/tokens"
-	"github.com/fanfold/fanfold/fsm/unique"
-	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
 // commands lists everything that a log entry can contain. A node stops at a command that has no row
@@ -97,10 +97,10 @@ var commands = []command{
 	row(deferrable, (*fsmpb.Command).GetBackfillSchedule, schedules.BackfillSchedule),
 
 	// The dead-letter queue and bulk operations.
-	row(inOrder, (*fsmpb.Command).GetStartRedrive, dead.StartRedrive),
-	row(inOrder, (*fsmpb.Command).GetStopRedrive, dead.StopRedrive),
+	row(inOrder, (*fsmpb.Command).GetStartRedrive, deadletter.StartRedrive),
+	row(inOrder, (*fsmpb.Command).GetStopRedrive, deadletter.StopRedrive),
 	row(deferrable, (*fsmpb.Command).GetAdvanceBulk, advanceBulk).since(meta.VersionBulk),
-	row(deferrable, (*fsmpb.Command).GetDiscardJob, dead.DiscardJob),
+	row(deferrable, (*fsmpb.Command).GetDiscardJob, deadletter.DiscardJob),
 
 	// Batches.
 	row(inOrder, (*fsmpb.Command).GetCreateBatch, batches.CreateBatch),
@@ -147,7 +147,7 @@ func drainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
 }
 
 func advanceBulk(t *txn.Tx, c *fsmpb.AdvanceBulk) txn.Answer {
-	return dead.AdvanceBulk(t, c, redriveWaits, journal.RetryJob)
+	return deadletter.AdvanceBulk(t, c, redriveWaits, journal.RetryJob)
 }
 
 func resumeQueue(t *txn.Tx, c *fsmpb.ResumeQueue) txn.Answer {

@@ -8,12 +8,12 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/schedules"
-	"github.com/fanfold/fanfold/fsm/view"
-	"github.com/fanfold/fanfold/fsm/webhooks"
+	"github.com/fanfold/fanfold/fsm/internal/record"
+	"github.com/fanfold/fanfold/fsm/internal/schedules"
+	"github.com/fanfold/fanfold/fsm/internal/view"
+	"github.com/fanfold/fanfold/fsm/internal/webhooks"
 )
 
 func dump(m *kernel.Machine) string {

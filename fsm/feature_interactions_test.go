@@ -10,12 +10,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/queues"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/queues"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 func discarding(g txn.Grant) *fsmpb.Command {

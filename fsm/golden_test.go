@@ -14,9 +14,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/logentry"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
@@ -26,11 +26,11 @@ func TestGolden_Log(t *testing.T) {
 	datadriven.RunTest(t, "testdata/log.golden", func(t *testing.T, d *datadriven.TestData) string {
 		var b strings.Builder
 		for _, c := range fsmtest.GoldenCommands() {
-			e, err := entry.EncodeEntry(1234, []*fsmpb.Command{c})
+			e, err := logentry.EncodeEntry(1234, []*fsmpb.Command{c})
 			if err != nil {
 				t.Fatal(err)
 			}
-			back, err := entry.DecodeEntry(e)
+			back, err := logentry.DecodeEntry(e)
 			if err != nil || back.NowMs != 1234 || len(back.Commands) != 1 || !proto.Equal(back.Commands[0], c) {
 				t.Fatalf("%v came back as %v, %v", c, back, err)
 			}
@@ -79,7 +79,7 @@ func TestGolden_LogHasEveryField(t *testing.T) {
 		for i := range m.Fields().Len() {
 			f := m.Fields().Get(i)
 			if !set[f.FullName()] {
-				t.Errorf("no sample command has %s: append a row to fsm/internal/samples/table.go", f.FullName())
+				t.Errorf("no sample command has %s: append a row to fsm/internal/samplecommands/table.go", f.FullName())
 			}
 			if f.Kind() == protoreflect.MessageKind {
 				need(f.Message())
@@ -99,7 +99,7 @@ func TestGolden_LogDecodes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			e, err := entry.DecodeEntry(raw)
+			e, err := logentry.DecodeEntry(raw)
 			if err != nil || fmt.Sprintf("%T", e.Commands[0].Kind) != name {
 				t.Fatalf("%s: %v %v", name, e, err)
 			}

@@ -4,33 +4,33 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/audit"
-	"github.com/fanfold/fanfold/fsm/batches"
-	"github.com/fanfold/fanfold/fsm/children"
-	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/audit"
+	"github.com/fanfold/fanfold/fsm/internal/batches"
 	"github.com/fanfold/fanfold/fsm/internal/catalog"
+	"github.com/fanfold/fanfold/fsm/internal/children"
+	"github.com/fanfold/fanfold/fsm/internal/compensation"
+	"github.com/fanfold/fanfold/fsm/internal/deadletter"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/journal"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/namespaces"
+	"github.com/fanfold/fanfold/fsm/internal/queues"
+	"github.com/fanfold/fanfold/fsm/internal/record"
+	"github.com/fanfold/fanfold/fsm/internal/schedules"
+	"github.com/fanfold/fanfold/fsm/internal/signals"
 	"github.com/fanfold/fanfold/fsm/internal/stream"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/tasklog"
+	"github.com/fanfold/fanfold/fsm/internal/tokens"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/unique"
+	"github.com/fanfold/fanfold/fsm/internal/webhooks"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/namespaces"
-	"github.com/fanfold/fanfold/fsm/queues"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/schedules"
-	"github.com/fanfold/fanfold/fsm/signals"
-	"github.com/fanfold/fanfold/fsm/tasklog"
-	"github.com/fanfold/fanfold/fsm/tokens"
-	"github.com/fanfold/fanfold/fsm/undo"
-	"github.com/fanfold/fanfold/fsm/unique"
-	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
 // features implements the kernel's hooks by calling the features: unique keys, batches, schedules,
@@ -115,7 +115,7 @@ func (features) JobCreated(t *txn.Tx, j *job.Job) {
 		unique.CompensationRuns(t, j)
 	}
 	if replaced := manage.RecordFork(t, j); replaced != nil {
-		dead.EndUndone(t, replaced)
+		deadletter.EndUndone(t, replaced)
 	}
 	t.AddUsage(j)
 	journal.JobCreated(t, j)
@@ -155,7 +155,7 @@ func (features) JobEnded(t *txn.Tx, j *job.Job) {
 		workflow.ClearJobTimeouts(t, j)
 	}
 	if t.Notifies(j, "dead-letter queue") {
-		dead.JobEnded(t, j)
+		deadletter.JobEnded(t, j)
 	}
 	if t.Notifies(j, "webhooks") {
 		webhooks.JobEnded(t, j)
@@ -167,7 +167,7 @@ func (features) JobEnded(t *txn.Tx, j *job.Job) {
 		if len(j.Opts.UndoOf) > 0 {
 			manage.IndexStuck(t, j)
 		}
-		undo.JobEnded(t, j)
+		compensation.JobEnded(t, j)
 	}
 	if t.Notifies(j, "parent job") {
 		manage.IndexFailedChild(t, j)
@@ -193,16 +193,16 @@ func (features) JobSettled(t *txn.Tx, j *job.Job) {
 
 // RaceDecided is called when a race of a running job is over, or when the job continues without
 // tasks that have UndoUncertain.
-func (features) RaceDecided(t *txn.Tx, j *job.Job) { undo.RaceDecided(t, j) }
+func (features) RaceDecided(t *txn.Tx, j *job.Job) { compensation.RaceDecided(t, j) }
 
 // LosersPending reports whether a job must wait for those losers or tasks to be compensated.
-func (features) LosersPending(t *txn.Tx, j *job.Job) bool { return undo.LosersPending(t, j) }
+func (features) LosersPending(t *txn.Tx, j *job.Job) bool { return compensation.LosersPending(t, j) }
 
 // StepCleared is called when a retry resets a step that waits for a signal or child jobs.
 func (features) StepCleared(t *txn.Tx, j *job.Job, i uint32) {
 	signals.StepCleared(t, j, i)
 	if j.Plan.Steps[i].Step.Child() {
-		undo.StepCleared(t, j, i) // First, because it reads the links to the child jobs.
+		compensation.StepCleared(t, j, i) // First, because it reads the links to the child jobs.
 		children.StepCleared(t, j, i)
 	}
 }
@@ -226,7 +226,7 @@ func (features) NoEffectConfirmed(t *txn.Tx, j *job.Job, label, key string) {
 // StepWaits is called when a step begins to wait for something other than a worker.
 func (features) StepWaits(t *txn.Tx, j *job.Job, i uint32) {
 	if j.Plan.Steps[i].Step.Kind == dag.StepCompensate {
-		undo.StepWaits(t, j, i)
+		compensation.StepWaits(t, j, i)
 		return
 	}
 	if j.Plan.Steps[i].Step.Kind != dag.StepSignal {
@@ -313,7 +313,7 @@ func (features) JobReopened(t *txn.Tx, j *job.Job) {
 	t.AddUsage(j)
 	stream.JobReopened(t, j)
 	schedules.JobRuns(t, j)
-	undo.JobReopened(t, j)
+	compensation.JobReopened(t, j)
 	workflow.SetJobTimeouts(t, j)
 }
 
@@ -321,13 +321,13 @@ func (features) JobReopened(t *txn.Tx, j *job.Job) {
 func (features) EndUndone(t *txn.Tx, j *job.Job) {
 	submit.StoreOutcomeInKey(t, j)
 	queues.EndUndone(t, j)
-	dead.EndUndone(t, j)
+	deadletter.EndUndone(t, j)
 	uncertain.Unindex(t, j)
 }
 
 // JobPurged is called before a finished job and all of its data are removed.
 func (features) JobPurged(t *txn.Tx, j *job.Job) {
-	undo.JobPurged(t, j)
+	compensation.JobPurged(t, j)
 	if j.HasRetriedMembers(t) {
 		familyIdle(t, j) // Nothing is left that could hold the key for them.
 	}
@@ -341,12 +341,12 @@ func (features) JobPurged(t *txn.Tx, j *job.Job) {
 // JobDue is called when a job's start time has come. It returns true if the job must still wait,
 // for the holder of its unique key or for the job that it compensates.
 func (features) JobDue(t *txn.Tx, j *job.Job) (held bool) {
-	return (j.Opts.Unique != nil && unique.JobDue(t, j)) || (len(j.Opts.UndoOf) > 0 && undo.JobDue(t, j))
+	return (j.Opts.Unique != nil && unique.JobDue(t, j)) || (len(j.Opts.UndoOf) > 0 && compensation.JobDue(t, j))
 }
 
 // JobHeld reports whether a job is waiting for one of the reasons of JobDue.
 func (features) JobHeld(t *txn.Tx, j *job.Job) bool {
-	return (j.Opts.Unique != nil && unique.JobHeld(t, j)) || (len(j.Opts.UndoOf) > 0 && undo.JobHeld(t, j))
+	return (j.Opts.Unique != nil && unique.JobHeld(t, j)) || (len(j.Opts.UndoOf) > 0 && compensation.JobHeld(t, j))
 }
 
 // AtQuota reports whether the cluster or a namespace has reached its quota of unfinished jobs.
@@ -377,14 +377,14 @@ func (features) Flush(t *txn.Tx) {
 // CheckJob checks the features' invariants for one job, and reports whether one of them holds it
 // back.
 func (features) CheckJob(c *kernel.Checker, j *job.Job) (held bool) {
-	dead.For(c).CheckJob(j)
+	deadletter.For(c).CheckJob(j)
 	children.For(c).CheckJob(j)
 	schedules.For(c).CheckJob(j)
 	tasklog.For(c).CheckJob(j)
 	stream.CheckJob(c.Machine.Stored(), j, c.Bad)
 	signals.For(c).CheckJob(j)
 	journal.CheckJob(c, j)
-	return unique.For(c).CheckJob(j) || undo.For(c).CheckJob(j)
+	return unique.For(c).CheckJob(j) || compensation.For(c).CheckJob(j)
 }
 
 // Check verifies the features' invariants that span jobs, such as counters and indexes.
@@ -394,7 +394,7 @@ func (features) Check(c *kernel.Checker) {
 	batches.For(c).Check()
 	webhooks.For(c).Check()
 	queues.For(c).Check()
-	dead.For(c).Check()
+	deadletter.For(c).Check()
 	tokens.For(c).Check()
 	audit.For(c).Check()
 	namespaces.For(c).Check()

@@ -8,21 +8,21 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/fsm/audit"
-	"github.com/fanfold/fanfold/fsm/batches"
-	"github.com/fanfold/fanfold/fsm/dead"
+	"github.com/fanfold/fanfold/fsm/internal/audit"
+	"github.com/fanfold/fanfold/fsm/internal/batches"
 	"github.com/fanfold/fanfold/fsm/internal/catalog"
+	"github.com/fanfold/fanfold/fsm/internal/deadletter"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/namespaces"
+	"github.com/fanfold/fanfold/fsm/internal/record"
+	"github.com/fanfold/fanfold/fsm/internal/schedules"
+	"github.com/fanfold/fanfold/fsm/internal/signals"
 	"github.com/fanfold/fanfold/fsm/internal/store"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/namespaces"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/schedules"
-	"github.com/fanfold/fanfold/fsm/signals"
-	"github.com/fanfold/fanfold/fsm/tasklog"
-	"github.com/fanfold/fanfold/fsm/tokens"
-	"github.com/fanfold/fanfold/fsm/view"
-	"github.com/fanfold/fanfold/fsm/webhooks"
+	"github.com/fanfold/fanfold/fsm/internal/tasklog"
+	"github.com/fanfold/fanfold/fsm/internal/tokens"
+	"github.com/fanfold/fanfold/fsm/internal/view"
+	"github.com/fanfold/fanfold/fsm/internal/webhooks"
 )
 
 // Machine is the replicated state machine. Only Apply changes it. Reads go through View, at any
@@ -109,7 +109,7 @@ type (
 	ofJobs       = view.View
 	ofSchedules  = schedules.View
 	ofBatches    = batches.View
-	ofDead       = dead.View
+	ofDead       = deadletter.View
 	ofLogs       = tasklog.View
 	ofWebhooks   = webhooks.View
 	ofAudit      = audit.View
@@ -123,7 +123,7 @@ type (
 func (m *Machine) View() *View {
 	v := m.Machine.View()
 	return &View{
-		v, view.Of(v), schedules.Of(v), batches.Of(v), dead.Of(v), tasklog.Of(v), webhooks.Of(v), audit.Of(v), namespaces.Of(v),
+		v, view.Of(v), schedules.Of(v), batches.Of(v), deadletter.Of(v), tasklog.Of(v), webhooks.Of(v), audit.Of(v), namespaces.Of(v),
 		signals.Of(v), catalog.View{View: v},
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 // orderMarker begins the comment that permits iteration over a map. It stands on the line of the
@@ -25,7 +25,7 @@ import (
 const orderMarker = "Order-independent:"
 
 // notReplicated are the packages below fsm and dag whose code never applies a log entry.
-var notReplicated = []string{"fsm/fsmtest", "fsm/golden", "fsm/internal/samples", "dag/fuzz"}
+var notReplicated = []string{"fsm/fsmtest", "fsm/internal/golden", "fsm/internal/samplecommands", "jepsen-lite/testrun"}
 
 // readOnlyTypes cannot write the state, so their methods may iterate in any order: views answer
 // queries, and checkers verify invariants.
@@ -110,7 +110,7 @@ func listPackages(t *testing.T, patterns ...string) ([]listedPackage, types.Impo
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{
 		"list", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles,DepOnly",
 	}, patterns...)...)
-	cmd.Env, cmd.Stderr = buildflags.BuildEnv(), t.Output()
+	cmd.Env, cmd.Stderr = child.BuildEnv(), t.Output()
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)

@@ -3,28 +3,29 @@ package fsm
 import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/fsm/audit"
-	"github.com/fanfold/fanfold/fsm/batches"
-	"github.com/fanfold/fanfold/fsm/dead"
-	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/audit"
+	"github.com/fanfold/fanfold/fsm/internal/batches"
 	"github.com/fanfold/fanfold/fsm/internal/catalog"
+	"github.com/fanfold/fanfold/fsm/internal/cron"
+	"github.com/fanfold/fanfold/fsm/internal/deadletter"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/logentry"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/namespaces"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/schedules"
+	"github.com/fanfold/fanfold/fsm/internal/signals"
+	"github.com/fanfold/fanfold/fsm/internal/tasklog"
+	"github.com/fanfold/fanfold/fsm/internal/tokens"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/view"
+	"github.com/fanfold/fanfold/fsm/internal/webhooks"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/namespaces"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/schedules"
-	"github.com/fanfold/fanfold/fsm/signals"
-	"github.com/fanfold/fanfold/fsm/tasklog"
-	"github.com/fanfold/fanfold/fsm/tokens"
-	"github.com/fanfold/fanfold/fsm/view"
-	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
 // This file re-exports what the rest of the server uses from the packages below fsm, so that it
@@ -66,11 +67,11 @@ type (
 	BatchView = batches.BatchView
 
 	// DeadView is a job in the dead-letter queue.
-	DeadView = dead.DeadView
+	DeadView = deadletter.DeadView
 	// DeadToken is a position in the dead-letter queue, for paging.
-	DeadToken = dead.DeadToken
+	DeadToken = deadletter.DeadToken
 	// BulkView is a bulk operation and its progress.
-	BulkView = dead.BulkView
+	BulkView = deadletter.BulkView
 	// Holdup is what a job waits for in the end.
 	Holdup = view.Holdup
 	// ContendedKey is a unique key for which due jobs wait.
@@ -83,7 +84,7 @@ type (
 	ErrorMessages = job.ErrorMessages
 
 	// Packer compresses log entries before they are proposed.
-	Packer = entry.Packer
+	Packer = logentry.Packer
 
 	// BatchID identifies a batch. It is a ULID.
 	BatchID = record.BatchID
@@ -108,6 +109,10 @@ type (
 	ScheduleView = schedules.ScheduleView
 	// TickView is a past scheduled run, or a future one in a preview.
 	TickView = schedules.TickView
+	// CronSpec is a parsed cron expression.
+	CronSpec = cron.Spec
+	// SignalLink is a link through which a person sends a signal.
+	SignalLink = signals.Link
 	// ScheduledRun is the job of a scheduled run.
 	ScheduledRun = schedules.Run
 
@@ -316,6 +321,12 @@ const (
 
 	VersionZones = meta.VersionZones
 
+	TickRefused = schedules.TickRefused
+
+	QuestionAnswered = signals.QuestionAnswered
+	QuestionExpired  = signals.QuestionExpired
+	QuestionGone     = signals.QuestionGone
+
 	LogTextMax = tasklog.LogTextMax
 	LogTaskMax = tasklog.LogTaskMax
 
@@ -353,16 +364,16 @@ var (
 
 // WithoutCommands returns a log entry without its commands. It still fires the timers that are due.
 func WithoutCommands(data []byte) ([]byte, error) {
-	return entry.WithoutCommands(data)
+	return logentry.WithoutCommands(data)
 }
 
 // ForBackup returns a log entry in which the inter-node key is zeroed.
-func ForBackup(data []byte) ([]byte, error) { return entry.ForBackup(data) }
+func ForBackup(data []byte) ([]byte, error) { return logentry.ForBackup(data) }
 
 // WithoutTimer returns a log entry that first removes a timer. The timer is given as its key in
 // hex, as Machine.ApplyStatus reports it.
 func WithoutTimer(data []byte, timer string) ([]byte, error) {
-	return entry.WithoutTimer(data, timer)
+	return logentry.WithoutTimer(data, timer)
 }
 
 // ParseBatchState reads a name as String prints it.
@@ -372,32 +383,32 @@ func ParseBatchState(name string) (BatchState, bool) {
 
 // EncodeEntry returns the data of a log entry.
 func EncodeEntry(nowMS int64, cmds []*fsmpb.Command) ([]byte, error) {
-	return entry.EncodeEntry(nowMS, cmds)
+	return logentry.EncodeEntry(nowMS, cmds)
 }
 
 // AppendHeader begins an entry: the format byte and the proposer's clock in unix milliseconds.
 func AppendHeader(b []byte, nowMS int64) []byte {
-	return entry.AppendHeader(b, nowMS)
+	return logentry.AppendHeader(b, nowMS)
 }
 
 // AppendTimes is AppendHeader with separate elapsed and wall times. It requires cluster version 2.
 func AppendTimes(b []byte, nowMS int64, wallMS int64) []byte {
-	return entry.AppendTimes(b, nowMS, wallMS)
+	return logentry.AppendTimes(b, nowMS, wallMS)
 }
 
 // AppendCommand adds a command to an entry.
 func AppendCommand(b []byte, c *fsmpb.Command) ([]byte, error) {
-	return entry.AppendCommand(b, c)
+	return logentry.AppendCommand(b, c)
 }
 
 // CommandSize is the most that AppendCommand adds for a command, in bytes.
 func CommandSize(c *fsmpb.Command) int {
-	return entry.CommandSize(c)
+	return logentry.CommandSize(c)
 }
 
 // DecodeEntry reads what EncodeEntry wrote.
 func DecodeEntry(data []byte) (*fsmpb.Entry, error) {
-	return entry.DecodeEntry(data)
+	return logentry.DecodeEntry(data)
 }
 
 // ParseDeliveryState reads what String wrote.
@@ -448,7 +459,7 @@ func FenceOf(p *fsmpb.Fence) Fence {
 
 // Kinds summarizes the commands of a log entry for display: "SubmitJob × 3, CompleteTask".
 func Kinds(data []byte) string {
-	return entry.Kinds(data)
+	return logentry.Kinds(data)
 }
 
 // ExitCode returns the process's exit code for an error of Apply, Flush or SetConfiguration.
@@ -565,7 +576,7 @@ type (
 	// RouteCensus describes the tasks of a route that back off, are delayed or keep restarting.
 	RouteCensus = view.RouteCensus
 	// DeadWorkflow summarizes the dead jobs of one workflow.
-	DeadWorkflow = dead.DeadWorkflow
+	DeadWorkflow = deadletter.DeadWorkflow
 	// FailingWorker is a worker whose latest attempts of a task have all failed.
 	FailingWorker = view.FailingWorker
 	// HeldFunction describes the held jobs of one durable function.
@@ -593,3 +604,10 @@ func ChainCut(job string) Reason { return view.ChainCut(job) }
 
 // GraphOf returns the graph of a registered workflow or task, or nil if its name is invalid.
 func GraphOf(w *fsmpb.Workflow) []byte { return catalog.GraphOf(w) }
+
+// ParseCron parses a cron expression. The seed chooses the values of its H fields.
+func ParseCron(expr, seed string) (*CronSpec, error) { return cron.Parse(expr, seed) }
+
+// WholeCron rewrites a cron expression that ParseCron would misread, and returns any other
+// unchanged.
+func WholeCron(expr, seed string) string { return cron.Whole(expr, seed) }

@@ -16,16 +16,16 @@ import (
 
 // notStored are the directories and files whose results never reach the replicated state.
 var notStored = []string{
-	"dag/portable", "fsm/view", "fsm/fsmpb", "fsm/internal/model", "fsm/internal/queuemodel", "fsm/internal/meter", "fsm/internal/reclaim",
-	"dag/wording", "fsm/internal/store/reclaim.go", "fsm/kernel/stats.go", "fsm/webhooks/check.go",
+	"dag/portable", "fsm/internal/view", "fsm/fsmpb", "fsm/internal/workflowmodel", "fsm/internal/queuemodel", "fsm/internal/meter", "fsm/internal/diskreclaim",
+	"dag/wording", "fsm/internal/store/reclaim.go", "fsm/internal/kernel/stats.go", "fsm/internal/webhooks/check.go",
 }
 
 // harmless lists the uses that were checked, by file.
 var harmless = map[string]string{
 	"fsm/internal/dispatch/queue_settings.go": "float64",           // for metrics
-	"fsm/cron/parse.go":                       "strings.ToLower",   // a newer letter is invalid in either case
-	"fsm/signals/link.go":                     "unicode.IsControl", // Unicode never adds one
-	"fsm/internal/sparse/index.go":            "sort.Search",       // it has one result, which only readers use
+	"fsm/internal/cron/parse.go":              "strings.ToLower",   // a newer letter is invalid in either case
+	"fsm/internal/signals/link.go":            "unicode.IsControl", // Unicode never adds one
+	"fsm/internal/sparsekeys/index.go":        "sort.Search",       // it has one result, which only readers use
 	"fsm/internal/store/rare_keys.go":         "sort.Search",       // the same
 }
 

@@ -7,14 +7,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/dag/inputkey"
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // TestQueueRules checks that each rule holds from the cluster version that introduced it, and does
@@ -215,7 +215,7 @@ func TestQueueRules(t *testing.T) {
 		"a derived key follows the input": func(h *fsmtest.Harness) bool {
 			derived := func(job, input string) *fsmpb.Command {
 				return keyed(job, one, input, &fsmpb.Unique{
-					Derived: true, Key: inputkey.InputKeyOfBytes([]byte(input)), ByValue: inputkey.InputKeyOfValue([]byte(input)),
+					Derived: true, Key: portable.InputKeyOfBytes([]byte(input)), ByValue: portable.InputKeyOfValue([]byte(input)),
 				})
 			}
 			r := h.Apply(derived("a", `7`), fsmtest.ChangeInput(a, "", `8`), derived("b", `7`),

@@ -9,11 +9,11 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/samples"
+	"github.com/fanfold/fanfold/fsm/internal/samplecommands"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
@@ -208,7 +208,7 @@ func TestRandomCommands_SlowItems(t *testing.T) {
 // applySample returns an action that applies a job command of the samples table to a random job,
 // which may reject it.
 func applySample(s *fsmtest.Script) func(*rapid.T) {
-	rows := samples.JobCommands()
+	rows := samplecommands.JobCommands()
 	return func(t *rapid.T) {
 		var jobs []fsm.JobID
 		for n := range s.N + 1 {

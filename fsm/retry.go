@@ -3,21 +3,21 @@ package fsm
 import (
 	"cmp"
 
-	"github.com/fanfold/fanfold/fsm/batches"
-	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/batches"
+	"github.com/fanfold/fanfold/fsm/internal/compensation"
+	"github.com/fanfold/fanfold/fsm/internal/deadletter"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/journal"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/queues"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/schedules"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/queues"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/schedules"
-	"github.com/fanfold/fanfold/fsm/undo"
-	"github.com/fanfold/fanfold/fsm/unique"
+	"github.com/fanfold/fanfold/fsm/internal/unique"
 )
 
 // retryJob is the handler of RetryJob, with the parts that features add.
@@ -51,7 +51,7 @@ func admitAgain(a manage.Ancestry, j *job.Job, overlap func(manage.Ancestry, *jo
 			return r
 		}
 	}
-	return undo.MayRunAgain(a, j)
+	return compensation.MayRunAgain(a, j)
 }
 
 // MayReopen applies admitAgain within a transaction.
@@ -86,7 +86,7 @@ func familyIdle(t *txn.Tx, top *job.Job) {
 
 // canceling is the unique.CancelCheck of bulk operations and batches.
 func canceling(t *txn.Tx, id record.JobID, j *job.Job) (runs, mayCancel bool) {
-	if runs, mayCancel = dead.Canceling(t, id, j); !runs {
+	if runs, mayCancel = deadletter.Canceling(t, id, j); !runs {
 		runs, mayCancel = batches.Canceling(t, id, j)
 	}
 	// Neither cancels a compensation, so a refund need not wait.

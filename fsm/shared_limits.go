@@ -4,7 +4,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/catalog"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/schedules"
+	"github.com/fanfold/fanfold/fsm/internal/schedules"
 )
 
 // SharedLimits returns the use of the cluster-wide limits that applications can reach, and that

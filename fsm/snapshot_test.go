@@ -12,10 +12,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // FuzzRestore checks that a mutated snapshot is either rejected without leaving a directory, or
@@ -42,7 +42,7 @@ func FuzzRestore(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	fuzz.FuzzBatch{Seeds: [][]byte{seed}, Mutations: 150, Memory: 32 << 20}.Fuzz(f, func(t *testing.T, snapshot []byte) {
+	testrun.FuzzBatch{Seeds: [][]byte{seed}, Mutations: 150, Memory: 32 << 20}.Fuzz(f, func(t *testing.T, snapshot []byte) {
 		fs := vfs.NewMem()
 		got, err := restore(fs, snapshot)
 		if _, gone := fs.Stat("state"); err != nil && gone == nil {

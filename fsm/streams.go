@@ -4,8 +4,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/stream"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // StreamQuery selects events of a job's output streams.

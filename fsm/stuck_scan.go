@@ -2,9 +2,9 @@ package fsm
 
 import (
 	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/queues"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/queues"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 const (

@@ -4,26 +4,26 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/fanfold/fanfold/fsm/audit"
-	"github.com/fanfold/fanfold/fsm/batches"
-	"github.com/fanfold/fanfold/fsm/children"
-	"github.com/fanfold/fanfold/fsm/dead"
+	"github.com/fanfold/fanfold/fsm/internal/audit"
+	"github.com/fanfold/fanfold/fsm/internal/batches"
+	"github.com/fanfold/fanfold/fsm/internal/children"
+	"github.com/fanfold/fanfold/fsm/internal/compensation"
+	"github.com/fanfold/fanfold/fsm/internal/deadletter"
 	"github.com/fanfold/fanfold/fsm/internal/journal"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/namespaces"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/queues"
+	"github.com/fanfold/fanfold/fsm/internal/record"
+	"github.com/fanfold/fanfold/fsm/internal/schedules"
+	"github.com/fanfold/fanfold/fsm/internal/signals"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/unique"
+	"github.com/fanfold/fanfold/fsm/internal/webhooks"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/namespaces"
-	"github.com/fanfold/fanfold/fsm/queues"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/schedules"
-	"github.com/fanfold/fanfold/fsm/signals"
-	"github.com/fanfold/fanfold/fsm/undo"
-	"github.com/fanfold/fanfold/fsm/unique"
-	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
 // timerKind is a row of timerKinds.
@@ -57,7 +57,7 @@ var timerKinds = [math.MaxUint8 + 1]timerKind{
 	record.TimerDeferredSteps: {"start timer", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
 		workflow.ContinueDeferred(t, ref.Job)
 	}},
-	record.TimerCompensation: {"start timer", txn.OwnerJob, undo.Fire},
+	record.TimerCompensation: {"start timer", txn.OwnerJob, compensation.Fire},
 	record.TimerStartDeadline: {"job timeout", txn.OwnerJob, func(t *txn.Tx, ref record.TaskRef) {
 		workflow.FireStartBy(t, ref.Job)
 	}},
@@ -140,7 +140,7 @@ var timerKinds = [math.MaxUint8 + 1]timerKind{
 		batches.FireBatch(t, ref.Job)
 	}},
 	record.TimerRedrive: {"redrive timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
-		dead.FireRedrive(t, dead.RedriveID(ref.Job), redriveWaits)
+		deadletter.FireRedrive(t, deadletter.RedriveID(ref.Job), redriveWaits)
 	}},
 	record.TimerReceipt: {"timer", txn.OwnerOther, func(t *txn.Tx, ref record.TaskRef) {
 		webhooks.FireReceipt(t, ref.Job)

@@ -21,7 +21,6 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
-	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
 	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
 	"github.com/fanfold/fanfold/sdk/internal/follow"
@@ -305,9 +304,9 @@ func FromEnv() ClientConfig {
 	cfg := ClientConfig{Certificates: os.Getenv(certificatesVariable), Token: os.Getenv(tokenVariable), WorkerToken: os.Getenv(workerTokenVariable)}
 	list := os.Getenv(addressVariable)
 	if name := os.Getenv(contextVariable); list == "" && name != "" {
-		file, err := contexts.ReadContexts()
+		file, err := wire.ReadContexts()
 		if err == nil {
-			var kept contexts.Context
+			var kept wire.Context
 			if kept, err = file.Get(name); err == nil {
 				list = kept.Address
 				cfg.Certificates = cmp.Or(cfg.Certificates, kept.TLS)

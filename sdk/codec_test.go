@@ -11,7 +11,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
@@ -222,8 +221,8 @@ func FuzzUnseal(f *testing.F) {
 		f.Fatal(err)
 	}
 	sealed := string(one)
-	seeds := fuzz.FuzzSeeds(sealed, `[null,[`+sealed+`],{"value":`+sealed+`,"b":{}}]`, strings.TrimSuffix(sealed, "}")+`,"$at":"/a/1"}`)
-	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
+	seeds := testrun.FuzzSeeds(sealed, `[null,[`+sealed+`],{"value":`+sealed+`,"b":{}}]`, strings.TrimSuffix(sealed, "}")+`,"$at":"/a/1"}`)
+	testrun.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
 		plain, err := c.unseal(doc)
 		if !errors.Is(err, ErrSealed) && (err != nil || (json.Valid(doc) && !json.Valid(plain))) {
 			t.Fatalf("%q, %v", plain, err)

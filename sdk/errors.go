@@ -12,8 +12,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/subcode"
-	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/advice"
 )
 
@@ -248,7 +248,7 @@ func wireError(err error) error {
 	if !errors.As(err, &ce) {
 		return err
 	}
-	if info := errorinfo.ErrorInfo(ce); info != nil {
+	if info := wire.ErrorInfo(ce); info != nil {
 		return apiError(info)
 	}
 	switch ce.Code() {

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/dag/inputkey"
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/dag/wording"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -329,8 +329,8 @@ func uniqueOption(u *apiv1.Unique, bad bool) SubmitOption {
 // output for the same input may vary.
 func (s *submitSettings) deriveUnique(input []byte) {
 	if u := s.job.Options.GetUnique(); u != nil && u.Key == "" {
-		u.Key = inputkey.InputKeyOfBytes(input)
-		u.ByValue = inputkey.InputKeyOfValue(input)
+		u.Key = portable.InputKeyOfBytes(input)
+		u.ByValue = portable.InputKeyOfValue(input)
 		u.Derived = true
 	}
 }

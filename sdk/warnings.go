@@ -14,7 +14,7 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/fanfold/fanfold/dag/subcode"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -253,7 +253,7 @@ func (a *awaiter) noteReason(id string, reason stuckReason, denied bool) (log bo
 }
 
 func isStoreProblem(reason string) bool {
-	return strings.Contains(reason, datamarker.StoreAdvice) || strings.Contains(reason, datamarker.CredentialsAdvice)
+	return strings.Contains(reason, mapreduce.StoreAdvice) || strings.Contains(reason, mapreduce.CredentialsAdvice)
 }
 
 // mayRunMapReduce reports whether a step has the name of one that calls mappers or reducers. Those

@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -233,7 +233,7 @@ func TestNewTask_MistakesPanic(t *testing.T) {
 func TestMistakes_DoNotCompile(t *testing.T) {
 	const file = "testdata/mistakes/mistakes.go"
 	build := exec.Command("go", "build", "-gcflags=-e", "./testdata/mistakes")
-	build.Env = buildflags.BuildEnv()
+	build.Env = child.BuildEnv()
 	out, err := build.CombinedOutput()
 	if err == nil {
 		t.Fatal("the file compiles")

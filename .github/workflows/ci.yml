@@ -38,5 +38,5 @@ jobs:
         if: contains(matrix.steps, 'smoke')
         with:
           path: ~/.cache/fanfold # the binaries of earlier releases
-          key: releases-${{ runner.arch }}-${{ hashFiles('jepsen-lite/nemesis/upgrade.go') }}
+          key: releases-${{ runner.arch }}-${{ hashFiles('jepsen-lite/internal/nemesis/upgrade.go') }}
       - run: .ci/run ${{ matrix.steps }}

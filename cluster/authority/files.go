@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
-	"github.com/fanfold/fanfold/sdk/api/wire/syncfile"
 )
 
 func (a *Authority) writeTrusted(dir string) error {
@@ -31,7 +31,7 @@ func writeKey(path string, key *ecdsa.PrivateKey) error {
 
 // writeFile replaces a file atomically, because a running process may read it at any time.
 func writeFile(path string, content []byte, mode os.FileMode) error {
-	return syncfile.Replace(path, "."+filepath.Base(path)+"-*", content, mode)
+	return atomicfile.Replace(path, "."+filepath.Base(path)+"-*", content, mode)
 }
 
 func readKey(path string) (*ecdsa.PrivateKey, error) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
@@ -40,7 +40,7 @@ func FuzzFolder(f *testing.F) {
 		block, _ := pem.Decode(text)
 		blocks, seeds = append(blocks, block), append(seeds, append([]byte{byte(2 * i)}, text...), append([]byte{byte(2*i + 1)}, block.Bytes...))
 	}
-	fuzz.FuzzBatch{Seeds: seeds, Mutations: 300}.Fuzz(f, func(t *testing.T, b []byte) {
+	testrun.FuzzBatch{Seeds: seeds, Mutations: 300}.Fuzz(f, func(t *testing.T, b []byte) {
 		if len(b) == 0 {
 			return
 		}
@@ -49,8 +49,8 @@ func FuzzFolder(f *testing.F) {
 			content = pem.EncodeToMemory(&pem.Block{Type: blocks[which].Type, Bytes: content})
 		}
 		path := filepath.Join(dir, names[which])
-		fuzz.WriteFuzzFile(t, path, content)
-		defer fuzz.WriteFuzzFile(t, path, pem.EncodeToMemory(blocks[which]))
+		testrun.WriteFuzzFile(t, path, content)
+		defer testrun.WriteFuzzFile(t, path, pem.EncodeToMemory(blocks[which]))
 		if key, err := readKey(path); err == nil && key == nil {
 			t.Fatal("neither a key nor an error")
 		}

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/api/wire/syncfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 )
 
 // Step is a stage of a CA rotation.
@@ -37,7 +37,7 @@ func (a *Authority) Rotate(lives time.Duration) (Step, error) {
 		if _, err := a.Renew(lives); err != nil {
 			return 0, err
 		}
-		return Signed, errors.Join(syncfile.Rename(next, filepath.Join(a.dir, keyFile)), a.trustEverywhere())
+		return Signed, errors.Join(atomicfile.Rename(next, filepath.Join(a.dir, keyFile)), a.trustEverywhere())
 	case !errors.Is(err, fs.ErrNotExist):
 		return 0, err
 	case len(a.trusted) > 1:

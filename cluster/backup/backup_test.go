@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func write(t testing.TB, content, secret []byte) []byte {
@@ -105,7 +105,7 @@ func TestBackup_WhatWasChangedIsRefused(t *testing.T) {
 
 func FuzzNewReader(f *testing.F) {
 	seeds := [][]byte{write(f, []byte("content"), nil), []byte(magic + `{"salt":"AAAA","rounds":1}` + "\n\x00\x00\x00\x01x")}
-	fuzz.FuzzBatch{Seeds: seeds, Mutations: 300, Memory: 32 << 20}.Fuzz(f, func(t *testing.T, file []byte) {
+	testrun.FuzzBatch{Seeds: seeds, Mutations: 300, Memory: 32 << 20}.Fuzz(f, func(t *testing.T, file []byte) {
 		h, r, err := NewReader(bytes.NewReader(file), nil)
 		if errors.Is(err, ErrKey) && h.Rounds < 100 {
 			_, r, err = NewReader(bytes.NewReader(file), []byte("key"))

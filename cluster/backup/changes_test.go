@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 const twoChanges = "\x00\x00\x00\x00\x00\x00\x00\x08\x00\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x03abc" +
@@ -54,7 +54,7 @@ func TestKey_FilesThatShareItAreEncryptedEachByItsOwn(t *testing.T) {
 }
 
 func FuzzReadChanges(f *testing.F) {
-	fuzz.FuzzBatch{Seeds: fuzz.FuzzSeeds(twoChanges)}.Fuzz(f, func(t *testing.T, in []byte) {
+	testrun.FuzzBatch{Seeds: testrun.FuzzSeeds(twoChanges)}.Fuzz(f, func(t *testing.T, in []byte) {
 		all, err := ReadChanges(bytes.NewReader(in), 7)
 		var out []byte
 		for _, c := range all {

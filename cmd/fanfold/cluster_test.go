@@ -9,12 +9,12 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/fanfold/fanfold/cluster/offers"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/clustercmd"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/queuecmd"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 func printed(t *testing.T, table func(*output.Rows)) string {
@@ -87,7 +87,7 @@ func TestLimitList_AFullLimitWhoseTimeHasComeIsOpen(t *testing.T) {
 // A disconnected worker runs nothing, whatever tasks it has registered.
 func TestWorkerList_OneWithoutAConnectionIsAway(t *testing.T) {
 	w := &apiv1.Worker{Queues: []*apiv1.QueueSlots{{Queue: "default", Slots: 1}}, Kinds: []*apiv1.TaskKind{{Name: "t"}}}
-	n := offers.Need{Task: "t", Queue: "default"}
+	n := statusview.Need{Task: "t", Queue: "default"}
 	if missing := n.Missing([]*apiv1.Worker{w}); missing != "" || cli.WorkerState(w) != "open" {
 		t.Errorf("%q, %s", missing, cli.WorkerState(w))
 	}

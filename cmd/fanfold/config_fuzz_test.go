@@ -9,19 +9,19 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/runcmd"
-	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // FuzzReadSettings checks that a configuration file is either rejected with its name, or yields
 // each key once, with a value and a line number.
 func FuzzReadSettings(f *testing.F) {
 	path := filepath.Join(f.TempDir(), "fanfold.yaml")
-	fuzz.FuzzBatch{Mutations: 1000, Seeds: fuzz.FuzzSeeds(
+	testrun.FuzzBatch{Mutations: 1000, Seeds: testrun.FuzzSeeds(
 		"# a node\nid: n1\ndata: \"/var/lib/fanfold\"\npeers:\n  - n1=a:7401/a:7400\n  - n2=b:7401/b:7400\n",
 		`{"id": "n1", "peers": ["a", "b"], "ie": true}`,
 		"---\napi: &here a:7400\njoin: [*here, b]\ndata: |\n  text\n",
 	)}.Fuzz(f, func(t *testing.T, content []byte) {
-		fuzz.WriteFuzzFile(t, path, content)
+		testrun.WriteFuzzFile(t, path, content)
 		all, err := runcmd.ReadSettings(path)
 		if err != nil && !strings.Contains(err.Error(), path) {
 			t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 // signals has a counterpart in the dashboard, or states why it has none.
 func TestDashboard_HasAControlForEachVerb(t *testing.T) {
 	var pages strings.Builder
-	files, err := filepath.Glob("../../cluster/dashboard/pages/*.html")
+	files, err := filepath.Glob("../../cluster/internal/dashboard/pages/*.html")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/fanfold/fanfold/jepsen-lite/child"
-	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
+	chaos "github.com/fanfold/fanfold/jepsen-lite/cli"
 )
 
 // listed returns cmd and the commands below it that --help lists, parents first.
@@ -53,7 +53,7 @@ func TestHelp_EveryCommandHasAValidExample(t *testing.T) {
 				err = found.ValidateArgs(found.Flags().Args())
 			}
 			if names, absent := found.Flags().GetStringSlice("nemesis"); err == nil && absent == nil {
-				_, err = nemesis.Find(names)
+				err = chaos.CheckNemeses(names)
 			}
 			switch {
 			case err != nil:

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resourceusage"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -33,7 +33,7 @@ func TestMemoryLimit_ANodeStaysBelowIt(t *testing.T) {
 	}
 	for round := range rounds {
 		submitAndDrain(t, client, tasks)
-		mib := usage.Memory(pid, usage.PeakRSS) >> 20
+		mib := resourceusage.Memory(pid, resourceusage.PeakRSS) >> 20
 		t.Logf("after round %d, the node's peak resident size is %d MiB", round+1, mib)
 		if mib <= 0 || mib >= 256 {
 			t.Fatal("want less than 256 MiB")

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 const modulePrefix = "github.com/fanfold/fanfold/"
@@ -29,8 +29,8 @@ var packageLabels = []struct {
 	label string
 	dirs  []string
 }{
-	{label: "test tooling", dirs: []string{"jepsen-lite", "dag/fuzz", "fsm/fsmtest", "fsm/golden"}},
-	{label: "SDK plumbing", dirs: []string{"sdk/api", "sdk/sdktest/pipenet", "dag/inputkey", "dag/jsonsyntax"}},
+	{label: "test tooling", dirs: []string{"jepsen-lite", "jepsen-lite/testrun", "fsm/fsmtest", "fsm/internal/golden"}},
+	{label: "SDK plumbing", dirs: []string{"sdk/api", "sdk/sdktest/pipenet", "dag/portable", "dag/portable"}},
 	{label: "server internals", dirs: []string{"cluster", "engine", "fsm", "dag/portable", "dag/subcode", "dag/wording"}},
 	{label: "example", dirs: []string{"docs/examples"}},
 }
@@ -52,7 +52,7 @@ func TestPackages_FirstSentenceSaysWhatIsNotSupported(t *testing.T) {
 	t.Parallel()
 	const format = `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}} {{.Name}} {{.Doc}}{{end}}`
 	list := exec.Command("go", "list", "-find", "-f", format, "./...")
-	list.Env = buildflags.BuildEnv()
+	list.Env = child.BuildEnv()
 	list.Dir = "../.."
 	list.Stderr = os.Stderr
 	out, err := list.Output()

@@ -14,7 +14,6 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
@@ -134,7 +133,7 @@ func scriptPage(ts *testscript.TestScript, neg bool, args []string) {
 	if args[0] == "go" { // run in the checkout, with the user's build cache
 		cmd := exec.Command(args[0], args[1:]...)
 		cmd.Dir = filepath.Join("..", "..")
-		cmd.Env = append(buildflags.BuildEnv(), "FANFOLD_ADDR="+ts.Getenv("FANFOLD_ADDR"))
+		cmd.Env = append(child.BuildEnv(), "FANFOLD_ADDR="+ts.Getenv("FANFOLD_ADDR"))
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			ts.Fatalf("%v\n%s", err, out)

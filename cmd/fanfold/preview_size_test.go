@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -36,8 +36,8 @@ func TestPreview_HasBoundedWorkFor200000Jobs(t *testing.T) {
 			effect             string
 			selected, affected uint64
 		}{
-			"campaign": {selected: parents, effect: glance.JobReached, affected: children},
-			"mail":     {selected: children, effect: glance.ParentFails, affected: parents},
+			"campaign": {selected: parents, effect: statusview.JobReached, affected: children},
+			"mail":     {selected: children, effect: statusview.ParentFails, affected: parents},
 		} {
 			var pages, relativesRead uint32
 			counting := func(q *apiv1.PreviewBulkRequest) (*apiv1.PreviewBulkResponse, error) {
@@ -51,7 +51,7 @@ func TestPreview_HasBoundedWorkFor200000Jobs(t *testing.T) {
 				return page, nil
 			}
 			cancel := &apiv1.BulkOperation{Action: "CANCEL", Filter: &apiv1.ListJobsRequest{Workflow: workflow}}
-			p, err := glance.PreviewOperation(counting, "", cancel)
+			p, err := statusview.PreviewOperation(counting, "", cancel)
 			s.must(err)
 			s.Logf("%s: %d pages, %d relatives read", workflow, pages, relativesRead)
 			_, affected := p.Count(want.effect, false)

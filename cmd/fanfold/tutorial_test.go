@@ -17,7 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
@@ -109,7 +108,7 @@ func buildOrders(t *testing.T, dir string, flags ...string) {
 	t.Helper()
 	args := slices.Concat([]string{"build", "-o", filepath.Join(dir, "orders")}, flags, []string{orderProgram})
 	build := exec.Command("go", args...)
-	build.Env = buildflags.BuildEnv()
+	build.Env = child.BuildEnv()
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -2,6 +2,9 @@
 // results depend on the Go release. Replicas must store the same bytes whichever release built
 // them, so the functions here give the results of Go 1.26 forever.
 //
+// It also has the other functions of JSON whose results are stored: uniqueness keys and syntax
+// errors.
+//
 // It is exported only because dag, fsm and sdk share it. Applications have no use for it.
 package portable
 

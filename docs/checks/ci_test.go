@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 // buildTags is the flag that all Go commands of the README share.
@@ -156,7 +156,7 @@ func TestCI_EachAlternativeOfRunMatchesATest(t *testing.T) {
 // If a package has internal tests, and external ones that import its dependents, Go compiles those
 // dependents again. In fsm that is most of the state machine.
 func TestTests_CompileTheStateMachineOnce(t *testing.T) {
-	listed := output(t, repository, buildflags.BuildEnv(), "go", "list", "-test", "-deps", "./fsm/...")
+	listed := output(t, repository, child.BuildEnv(), "go", "list", "-test", "-deps", "./fsm/...")
 	for line := range strings.Lines(listed) {
 		copied, tested, ok := strings.Cut(strings.TrimSpace(line), " [")
 		if ok && strings.TrimSuffix(copied, "_test")+".test]" != tested {

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 // exampleProgram returns the program that the documentation shows for a name, such as "Job.Await",
@@ -90,7 +90,7 @@ func TestExamples_NewClientRunsAgainstANode(t *testing.T) {
 	if err := os.WriteFile(file, program, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	env := append(buildflags.BuildEnv(), "FANFOLD_ADDR="+node(t))
+	env := append(child.BuildEnv(), "FANFOLD_ADDR="+node(t))
 	if got := output(t, repository, env, "go", "run", file); !strings.Contains(got, "Hello, Ann\n") {
 		t.Errorf("the example printed %q", got)
 	}

@@ -29,21 +29,21 @@ const layers = `
 	dag, fsm/fsmpb                      <  fsm
 	fsm                                 <  engine
 	sdk/api/v1                          <  sdk/api/v1/apiv1connect
-	sdk/api/v1                          <  sdk/api/mrstats
-	sdk/api/v1                          <  sdk/api/errorinfo
-	sdk/api/mrstats, sdk/api/errorinfo  <  cluster
-	sdk/api/mrstats, sdk/api/errorinfo  <  sdk
+	sdk/api/v1                          <  sdk/api/mapreduce
+	sdk/api/v1                          <  sdk/api/wire
+	sdk/api/mapreduce, sdk/api/wire  <  cluster
+	sdk/api/mapreduce, sdk/api/wire  <  sdk
 	sdk/api/v1/apiv1connect             <  sdk/api/newer
 	sdk/api/newer                       <  cluster
 	sdk/api/newer                       <  sdk
-	sdk/api/storefiles                  <  sdk
+	sdk/api/mapreduce                  <  sdk
 	sdk/internal/timeout                <  sdk/api/wire
 	engine, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire  <  cluster
 	dag, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire     <  sdk
 	sdk, cluster, sdk/sdktest/pipenet   <  sdk/sdktest
 	sdk, cluster, sdk/sdktest/pipenet   <  sdk/embedded
 	sdk, cluster                        <  cluster/internal/operatortest
-	fsm, dag/fuzz                       <  fsm/golden
+	fsm, jepsen-lite/testrun                       <  fsm/internal/golden
 	fsm, cluster                        <  fsm/fsmtest
 	sdk, sdk/embedded                   <  docs/examples
 	sdk                                 <  cmd/fanfold-peer
@@ -57,9 +57,9 @@ const layers = `
 var kernelOrder = [][]string{
 	{"fsm/internal/refusal"},
 	{"fsm/internal/meta"},
-	{"fsm/internal/window"},
+	{"fsm/internal/keywindow"},
 	{"fsm/internal/meter"},
-	{"fsm/internal/pool", "fsm/internal/isolation"},
+	{"fsm/internal/workerpool", "fsm/internal/isolation"},
 	{"fsm/internal/dispatch", "fsm/internal/job"},
 	{"fsm/internal/txn"},
 	{"fsm/internal/payload", "fsm/internal/uncertain"},
@@ -71,7 +71,7 @@ var kernelOrder = [][]string{
 	{"fsm/internal/manage"},
 	{"fsm/internal/quarantine"},
 	{"fsm/internal/invariant"},
-	{"fsm/kernel"},
+	{"fsm/internal/kernel"},
 }
 
 // dataOrder lists the layers of map-reduce in the same way.

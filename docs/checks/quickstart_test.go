@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster"
-	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
@@ -65,7 +65,7 @@ func newReader(t *testing.T) reader {
 	t.Helper()
 	cache := fileURL(filepath.Join(goEnv(t, "GOMODCACHE"), "cache", "download"))
 	return reader{t: t, dir: t.TempDir(), env: slices.Concat(
-		buildflags.BuildEnv(),
+		child.BuildEnv(),
 		[]string{
 			"GOPROXY=" + cache + "," + goEnv(t, "GOPROXY"),
 			"GOSUMDB=off", "GONOPROXY=none", "GOPRIVATE=", "GOWORK=off",

@@ -30,10 +30,10 @@ const (
 
 // assets are the patterns of the files that may be binary, or as large as maxAssetBytes.
 var assets = []string{
-	"cluster/zones/zoneinfo.zip",
+	"cluster/tzdata/zoneinfo.zip",
 	"docs/chaos-report.png",
 	"docs/dashboard.png",
-	"fsm/kernel/testdata/logs/version*.zip",
+	"fsm/internal/kernel/testdata/logs/version*.zip",
 	"sdk/data/internal/text/testdata/0.python.?sv",
 	"sdk/data/internal/text/testdata/lines.*",
 	"sdk/data/parquet/testdata/*.parquet",
@@ -84,14 +84,14 @@ func TestRepository_StrayFilesAreFound(t *testing.T) {
 		file *fstest.MapFile
 		want []string
 	}{
-		".editorconfig":              {text(1), nil},
-		"sdk/limit.go":               {text(maxFileBytes), nil},
-		"docs/dashboard.png":         {binary, nil},
-		"nginx.deb":                  {binary, []string{"nginx.deb does not belong at the top level"}},
-		"tools/main.go":              {text(1), []string{"tools does not belong at the top level"}},
-		".ci/tool":                   {binary, []string{".ci/tool is binary, and not a listed asset"}},
-		"sdk/large.go":               {text(maxFileBytes + 1), []string{"sdk/large.go is too large: 307201 bytes"}},
-		"cluster/zones/zoneinfo.zip": {text(maxAssetBytes + 1), []string{"cluster/zones/zoneinfo.zip is too large: 1048577 bytes"}},
+		".editorconfig":               {text(1), nil},
+		"sdk/limit.go":                {text(maxFileBytes), nil},
+		"docs/dashboard.png":          {binary, nil},
+		"nginx.deb":                   {binary, []string{"nginx.deb does not belong at the top level"}},
+		"tools/main.go":               {text(1), []string{"tools does not belong at the top level"}},
+		".ci/tool":                    {binary, []string{".ci/tool is binary, and not a listed asset"}},
+		"sdk/large.go":                {text(maxFileBytes + 1), []string{"sdk/large.go is too large: 307201 bytes"}},
+		"cluster/tzdata/zoneinfo.zip": {text(maxAssetBytes + 1), []string{"cluster/tzdata/zoneinfo.zip is too large: 1048577 bytes"}},
 	} {
 		got := strayFiles(fstest.MapFS{name: test.file}, []string{name})
 		if diff := cmp.Diff(test.want, got); diff != "" {

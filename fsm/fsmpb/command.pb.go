@@ -2503,7 +2503,7 @@ type SetSchedule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Cron          string                 `protobuf:"bytes,3,opt,name=cron,proto3" json:"cron,omitempty"`                          // five or six fields, see fsm/cron
+	Cron          string                 `protobuf:"bytes,3,opt,name=cron,proto3" json:"cron,omitempty"`                          // five or six fields, see fsm/internal/cron
 	EveryMs       int64                  `protobuf:"varint,4,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"`    // interval between runs, counted from start_ms or the schedule's creation
 	Zone          string                 `protobuf:"bytes,5,opt,name=zone,proto3" json:"zone,omitempty"`                          // name of cron's time zone, for display
 	ZoneData      []byte                 `protobuf:"bytes,6,opt,name=zone_data,json=zoneData,proto3" json:"zone_data,omitempty"`  // the zone's rules, as the proposer's TZif file; empty = UTC

@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/batches"
 )
 
 // NewBatch returns a batch with all three callbacks. They run the tasks "success", "complete" and

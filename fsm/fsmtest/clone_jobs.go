@@ -4,8 +4,8 @@ import (
 	"bytes"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/store"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // CloneJobs fills an idle store for tests of reads, a hundred times faster than jobs could run. It

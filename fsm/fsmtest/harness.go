@@ -9,11 +9,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/logentry"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Harness drives a machine one log entry at a time, and keeps the log for replays. Now is the time
@@ -99,12 +99,12 @@ func (h *Harness) Wall() int64 {
 
 func (h *Harness) encode(cmds []*fsmpb.Command) ([]byte, error) {
 	if !h.M.TwoTimes() {
-		return entry.EncodeEntry(h.Now, cmds)
+		return logentry.EncodeEntry(h.Now, cmds)
 	}
-	data := entry.AppendTimes(nil, h.Now, h.Now+h.Ahead)
+	data := logentry.AppendTimes(nil, h.Now, h.Now+h.Ahead)
 	var err error
 	for _, c := range cmds {
-		if data, err = entry.AppendCommand(data, c); err != nil {
+		if data, err = logentry.AppendCommand(data, c); err != nil {
 			return nil, err
 		}
 	}

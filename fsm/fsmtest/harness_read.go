@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/view"
+	"github.com/fanfold/fanfold/fsm/internal/view"
 )
 
 // Input returns the input of a leased task. It fails the test unless all three ways to read an

@@ -12,10 +12,10 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Script tracks a random history on a Harness. Its methods that take a *rapid.T are actions for

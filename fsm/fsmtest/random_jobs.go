@@ -10,8 +10,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // drawTimeouts gives some submissions a start deadline or a timeout.

@@ -9,13 +9,13 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"pgregory.net/rapid"
 
-	"github.com/fanfold/fanfold/cluster/zones"
+	"github.com/fanfold/fanfold/cluster/tzdata"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/record"
+	"github.com/fanfold/fanfold/fsm/internal/schedules"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/schedules"
-	"github.com/fanfold/fanfold/fsm/view"
+	"github.com/fanfold/fanfold/fsm/internal/view"
 )
 
 // Every returns the command that sets a schedule with an interval of ms milliseconds. If change is
@@ -199,7 +199,7 @@ func (h *Harness) TicksMade(name string) (ticks []int64) {
 // of a zone, tests pass the rules of a different one.
 func RulesOf(t testing.TB, zone string) []byte {
 	t.Helper()
-	data, err := zones.Load(zone)
+	data, err := tzdata.Load(zone)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // CommandKind describes the oneof of fsmpb.Command, which has a field for each command.

@@ -8,11 +8,11 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/deadletter"
+	"github.com/fanfold/fanfold/fsm/internal/record"
+	"github.com/fanfold/fanfold/fsm/internal/tasklog"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/tasklog"
 )
 
 // printTaskData prints the checkpoints of a task or the log of a job.
@@ -160,7 +160,7 @@ func (r *Runner) printView(t *testing.T, d *datadriven.TestData) string {
 		fmt.Fprintf(&b, "%s total %d live %d succeeded %d failed %d canceled %d reason %q\n", x.State,
 			x.Total, x.Live, x.Succeeded, x.Failed, x.Canceled, x.CancelReason)
 	case "dead":
-		all, _, err := v.Dead("default", &fsmpb.DeadFilter{}, dead.DeadToken{}, 100)
+		all, _, err := v.Dead("default", &fsmpb.DeadFilter{}, deadletter.DeadToken{}, 100)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/webhooks"
+	"github.com/fanfold/fanfold/fsm/internal/webhooks"
 )
 
 func sourceName(ns, name string) *fsmpb.WebhookName {

@@ -15,16 +15,16 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/fanfold/fanfold/jepsen-lite/child"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appchaos"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
-	"github.com/fanfold/fanfold/jepsen-lite/report"
-	"github.com/fanfold/fanfold/jepsen-lite/sandbox"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/report"
 )
 
 const maxAppWorkers = 100
 
 func appCommand(prefix []string) *cobra.Command {
-	app := new(sandbox.Application)
-	c := sandbox.Config{App: app}
+	app := new(appchaos.Application)
+	c := appchaos.Config{App: app}
 	var shrinks bool
 	cmd := &cobra.Command{
 		Use:   "app --worker COMMAND [--load COMMAND] [--check COMMAND]",
@@ -110,7 +110,7 @@ func givenFlags(cmd *cobra.Command, without ...string) (text string) {
 func shellQuote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
 
 // runApplication returns the verdict of one run in c.Dir, which exists.
-func runApplication(ctx context.Context, c sandbox.Config, prefix []string) (*report.Run, error) {
+func runApplication(ctx context.Context, c appchaos.Config, prefix []string) (*report.Run, error) {
 	executable, err := os.Executable()
 	if err == nil {
 		c.Addresses, err = child.Ports(2 * 3)
@@ -121,14 +121,14 @@ func runApplication(ctx context.Context, c sandbox.Config, prefix []string) (*re
 	c.App.Inspect = "fanfold dev --nodes 3 --data " + shellQuote(c.Dir)
 	c.Command = append([]string{executable}, prefix...)
 	c.Ready = func(api []string) { c.Note("FANFOLD_ADDR=%s\nDashboard: http://%s/", strings.Join(api, ","), api[0]) }
-	found, err := sandbox.Run(ctx, c)
+	found, err := appchaos.Run(ctx, c)
 	if err != nil {
 		return nil, &Error{CodeFailed, fmt.Errorf("%w\nthe run's artifacts are in %s", err, c.Dir)}
 	}
 	return found.Verdict, nil
 }
 
-func testApplication(cmd *cobra.Command, c sandbox.Config, prefix []string) (err error) {
+func testApplication(cmd *cobra.Command, c appchaos.Config, prefix []string) (err error) {
 	if c.Dir, err = runDir(c.Dir); err != nil {
 		return &Error{CodeFailed, err}
 	}

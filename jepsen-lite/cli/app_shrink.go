@@ -11,15 +11,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appchaos"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/report"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/shrink"
-	"github.com/fanfold/fanfold/jepsen-lite/report"
-	"github.com/fanfold/fanfold/jepsen-lite/sandbox"
 )
 
 // shrinkFailure runs `chaos app --shrink`. command repeats a run, except for its faults and its time.
 func shrinkFailure(
-	cmd *cobra.Command, c sandbox.Config, prefix []string, first appfault.Selection, command string,
+	cmd *cobra.Command, c appchaos.Config, prefix []string, first appfault.Selection, command string,
 ) error {
 	if first.IsNone() {
 		return &Error{CodeUsage, errors.New("--shrink needs faults: leave out --nemesis none")}

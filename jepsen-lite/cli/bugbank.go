@@ -12,12 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/jepsen-lite/bank"
-	"github.com/fanfold/fanfold/jepsen-lite/inside"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/faultclient"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/mutants"
 )
 
 func bugbankCommand() *cobra.Command {
-	c := bank.Config{}
+	c := mutants.Config{}
 	var names []string
 	var out, format string
 	cmd := &cobra.Command{
@@ -30,7 +30,7 @@ Requires the go command and a source checkout.`,
 				c.Seed = rand.Uint64N(1 << 32)
 			}
 			var err error
-			if c.Bugs, err = bank.Find(names); err != nil {
+			if c.Bugs, err = mutants.Find(names); err != nil {
 				return err
 			}
 			if c.Dir, err = runDir(out); err != nil {
@@ -38,14 +38,14 @@ Requires the go command and a source checkout.`,
 			}
 			note := cmd.ErrOrStderr()
 			fmt.Fprintf(note, "%d bugs, up to %d runs each, seed %d, in %s\n", len(c.Bugs), c.Runs, c.Seed, c.Dir)
-			c.Done = func(r bank.Row) {
+			c.Done = func(r mutants.Row) {
 				what := "bug " + r.Bug
 				if r.Control {
 					what = "no bug, " + r.Cell
 				}
 				fmt.Fprintf(note, "%-40s %s after %d runs, %.0f s: %s\n", what, bankVerdict(r), r.Runs, r.Seconds, bankDetail(r))
 			}
-			rows, err := bank.Run(cmd.Context(), c)
+			rows, err := mutants.Run(cmd.Context(), c)
 			return concludeBank(cmd.OutOrStdout(), rows, format, err)
 		},
 	}
@@ -66,11 +66,11 @@ func plantCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "plant BUG", Short: "Print the go build -overlay file that injects a bug", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			bugs, err := bank.Find(names)
+			bugs, err := mutants.Find(names)
 			if err != nil {
 				return err
 			}
-			source, err := inside.Source(cmd.Context())
+			source, err := faultclient.Source(cmd.Context())
 			if err != nil {
 				return &Error{CodeFailed, err}
 			}
@@ -88,7 +88,7 @@ func plantCommand() *cobra.Command {
 	}
 }
 
-func bankVerdict(r bank.Row) string {
+func bankVerdict(r mutants.Row) string {
 	switch {
 	case r.Control && r.OK():
 		return "passed"
@@ -100,7 +100,7 @@ func bankVerdict(r bank.Row) string {
 	return "NOT CAUGHT"
 }
 
-func bankDetail(r bank.Row) string {
+func bankDetail(r mutants.Row) string {
 	if !r.OK() {
 		if len(r.Others) > 0 && !r.Control {
 			return r.Why + "; violated instead: " + strings.Join(r.Others, " ")
@@ -112,7 +112,7 @@ func bankDetail(r bank.Row) string {
 
 // concludeBank prints the rows and returns an error that carries the exit code. err is the error
 // that stopped the runs early, if any.
-func concludeBank(w io.Writer, rows []bank.Row, format string, err error) error {
+func concludeBank(w io.Writer, rows []mutants.Row, format string, err error) error {
 	if format == "json" {
 		data, failed := json.MarshalIndent(rows, "", "  ")
 		if failed != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster"
-	"github.com/fanfold/fanfold/jepsen-lite/inject"
-	"github.com/fanfold/fanfold/jepsen-lite/inside"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/faultclient"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/inject"
 )
 
 // addFaultFlags adds the fault injection flags to the node command. It returns a function that
@@ -20,15 +20,15 @@ import (
 func addFaultFlags(cmd *cobra.Command) func(context.Context, *cluster.Config, walOpener) error {
 	var address, first string
 	f := cmd.Flags()
-	f.StringVar(&address, inside.ListenFlag, "", "address on which to accept fault commands (default: no faults)")
-	f.StringVar(&first, inside.FirstFlag, "{}", "faults that are active at startup")
+	f.StringVar(&address, faultclient.ListenFlag, "", "address on which to accept fault commands (default: no faults)")
+	f.StringVar(&first, faultclient.FirstFlag, "{}", "faults that are active at startup")
 	return func(ctx context.Context, c *cluster.Config, own walOpener) error {
 		if address == "" {
 			return nil
 		}
-		var o inside.Order
+		var o faultclient.Order
 		if err := json.Unmarshal([]byte(first), &o); err != nil {
-			return fmt.Errorf("--%s: %w", inside.FirstFlag, err)
+			return fmt.Errorf("--%s: %w", faultclient.FirstFlag, err)
 		}
 		faults := inject.New(o)
 		go func() {
@@ -43,7 +43,7 @@ func addFaultFlags(cmd *cobra.Command) func(context.Context, *cluster.Config, wa
 // faultCommands returns the commands that exist only with the chaos build tag.
 func faultCommands(prefix []string) []*cobra.Command {
 	return []*cobra.Command{panicsCommand(prefix), {
-		Use: inside.ProbeCommand, Hidden: true, Args: cobra.NoArgs, Short: "Exit with 0, to show that fault injection is built in",
+		Use: faultclient.ProbeCommand, Hidden: true, Args: cobra.NoArgs, Short: "Exit with 0, to show that fault injection is built in",
 		Run: func(*cobra.Command, []string) {},
 	}}
 }

@@ -15,11 +15,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/jepsen-lite/inside"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
-	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
-	"github.com/fanfold/fanfold/jepsen-lite/trial"
-	"github.com/fanfold/fanfold/jepsen-lite/workload"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/faultclient"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/nemesis"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/runner"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/workload"
 )
 
 // Nonzero exit codes.
@@ -74,7 +74,7 @@ Neither touches an existing cluster. The second group of commands is for develop
 }
 
 func runCommand(prefix []string) *cobra.Command {
-	var c trial.Config
+	var c runner.Config
 	var out string
 	var format string
 	cmd := &cobra.Command{
@@ -95,7 +95,7 @@ func runCommand(prefix []string) *cobra.Command {
 				return &Error{CodeFailed, err}
 			}
 			c.Note = func(text string, args ...any) { fmt.Fprintf(cmd.ErrOrStderr(), text+"\n", args...) }
-			s, err := trial.Run(cmd.Context(), c)
+			s, err := runner.Run(cmd.Context(), c)
 			if err != nil {
 				return &Error{CodeFailed, fmt.Errorf("%w\nthe run's artifacts are in %s", err, c.Dir)}
 			}
@@ -113,7 +113,7 @@ func runCommand(prefix []string) *cobra.Command {
 	f.DurationVar(&c.Time, "time", 30*time.Second, "duration of the workload")
 	f.DurationVar(&c.Settle, "settle", 0, "time allowed for jobs to finish after all faults are healed (default 5m)")
 	f.Uint64Var(&c.Seed, "seed", 0, "random seed (0: random, and printed)")
-	f.StringVar(&c.Mode, "mode", trial.Safety, "safety: inject and heal faults at random; liveness: inject one "+
+	f.StringVar(&c.Mode, "mode", runner.Safety, "safety: inject and heal faults at random; liveness: inject one "+
 		"lasting fault and require progress; quiet: no faults, and the leader must not change; strained: "+
 		"like quiet, with each fsync taking 500 ms")
 	f.StringVar(&c.LogStore, "log-store", "wal", "Raft log store of the nodes: wal or bolt")
@@ -150,7 +150,7 @@ func runDir(dir string) (string, error) {
 
 // conclude prints a summary, saves it in the run's directory, and returns an error that carries the
 // exit code.
-func conclude(w io.Writer, s *trial.Summary, format string) error {
+func conclude(w io.Writer, s *runner.Summary, format string) error {
 	data, err := json.MarshalIndent(s, "", "  ")
 	err = errors.Join(err, s.Save())
 	if err != nil {
@@ -170,6 +170,12 @@ func conclude(w io.Writer, s *trial.Summary, format string) error {
 	return nil
 }
 
+// CheckNemeses returns an error unless the run command knows all these faults.
+func CheckNemeses(names []string) error {
+	_, err := nemesis.Find(names)
+	return err
+}
+
 func listCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the workloads and faults (nemeses)", Args: cobra.NoArgs,
@@ -183,7 +189,7 @@ func listCommand() *cobra.Command {
 			checkout := inCheckout()
 			hidden := 0
 			for _, n := range nemesis.All() {
-				needsCheckout := (n.Inside && !inside.Built) || n.From != ""
+				needsCheckout := (n.Inside && !faultclient.Built) || n.From != ""
 				if needsCheckout && !checkout {
 					hidden++
 					continue

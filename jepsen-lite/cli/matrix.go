@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/jepsen-lite/inside"
-	"github.com/fanfold/fanfold/jepsen-lite/matrix"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/faultclient"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/matrix"
 )
 
 // tierTime is the workload duration of one run in each tier. The smoke tier must fit in four
@@ -46,7 +46,7 @@ invalid again, the cell does not pass.`,
 			if cells, err = sliceOf(cells, slice); err != nil {
 				return err
 			}
-			cells, unbuilt := matrix.WithHistory(cells, func(commit string) bool { return inside.InHistory(cmd.Context(), commit) })
+			cells, unbuilt := matrix.WithHistory(cells, func(commit string) bool { return faultclient.InHistory(cmd.Context(), commit) })
 			executable, err := os.Executable()
 			if err != nil {
 				return &Error{CodeFailed, err}

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/fanfold/fanfold/jepsen-lite/inside"
-	"github.com/fanfold/fanfold/jepsen-lite/matrix"
-	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/faultclient"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/matrix"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/nemesis"
 )
 
 // sliceOf returns every Nth cell, starting with the Kth, for a slice written as "K/N". It returns
@@ -48,10 +48,10 @@ func buildBinaries(ctx context.Context, cells []matrix.Cell, dir string) {
 	}
 	for _, commit := range nemesis.Releases() {
 		if releases[commit] {
-			_, _ = inside.Older(ctx, commit)
+			_, _ = faultclient.Older(ctx, commit)
 		}
 	}
-	if needsFaults && !inside.Built {
-		_, _ = inside.Build(ctx, dir, inside.Kind{Faults: true})
+	if needsFaults && !faultclient.Built {
+		_, _ = faultclient.Build(ctx, dir, faultclient.Kind{Faults: true})
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/fanfold/fanfold/jepsen-lite/matrix"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/matrix"
 )
 
 func TestSliceOf_SlicesWithDifferentSeedsCoverTheTier(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/nemesis"
 )
 
 // inNamespace reruns the current command in a new network namespace if a nemesis needs one. Inside

@@ -6,7 +6,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/nemesis"
 )
 
 // inNamespace rejects nemeses that need a network namespace, which only Linux has.

@@ -16,12 +16,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster"
-	"github.com/fanfold/fanfold/jepsen-lite/archive"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appchaos"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/logarchive"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/stepfault"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/workload"
 	"github.com/fanfold/fanfold/jepsen-lite/netem"
-	"github.com/fanfold/fanfold/jepsen-lite/sandbox"
-	"github.com/fanfold/fanfold/jepsen-lite/workload"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -40,7 +40,7 @@ func withArchive(kept string, open func(string) (cluster.LogStores, error)) func
 	if kept == "" {
 		return open
 	}
-	return archive.Logs(kept, open)
+	return logarchive.Logs(kept, open)
 }
 
 // nodeCommand runs a node that dials its peers through the fault-injecting proxies.
@@ -82,15 +82,15 @@ func nodeCommand() *cobra.Command {
 				}
 			}
 			if acks != "" {
-				if err := sandbox.ConfigureNode(&c, acks); err != nil {
+				if err := appchaos.ConfigureNode(&c, acks); err != nil {
 					return err
 				}
 			}
 			if repeat {
-				sandbox.RepeatTasks(&c)
+				appchaos.RepeatTasks(&c)
 			}
 			if aimDir != "" {
-				injector := aim.NewInjector(aim.Dir(aimDir))
+				injector := stepfault.NewInjector(stepfault.Dir(aimDir))
 				c.DropLease = injector.DropLease
 				c.Faults = injector
 			}
@@ -126,9 +126,9 @@ func nodeCommand() *cobra.Command {
 	f.StringSliceVar(&c.NonVoters, "non-voters", nil, "IDs of nodes that this one never promotes")
 	f.StringVar(&doors, "doors", "", "proxies for the other nodes, as address=proxy,...")
 	f.StringVar(&vitals, "vitals", "", "file that receives the process's resource use twice a second")
-	f.StringVar(&acks, sandbox.AcksFlag, "", "file for the IDs of acknowledged jobs, in a sandbox")
-	f.BoolVar(&repeat, sandbox.RepeatFlag, false, "run some tasks twice, in a sandbox")
-	f.StringVar(&aimDir, aim.Flag, "", "directory that controls the faults aimed at tasks, in a sandbox")
+	f.StringVar(&acks, appchaos.AcksFlag, "", "file for the IDs of acknowledged jobs, in a sandbox")
+	f.BoolVar(&repeat, appchaos.RepeatFlag, false, "run some tasks twice, in a sandbox")
+	f.StringVar(&aimDir, stepfault.Flag, "", "directory that controls the faults aimed at tasks, in a sandbox")
 	f.StringVar(&logStore, "log-store", "wal", "Raft log store of a new node")
 	f.StringVar(&kept, "archive", "", "directory for truncated log entries")
 	f.Uint64Var(&c.TrailingLogs, "trailing-logs", c.TrailingLogs, "log entries kept for lagging followers")

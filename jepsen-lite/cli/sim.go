@@ -13,16 +13,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/jepsen-lite/report"
-	"github.com/fanfold/fanfold/jepsen-lite/sim"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/report"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/simulation"
 )
 
 // simServe is the hidden command of the process that runs simulations.
 const simServe = "sim-serve"
 
 func simCommand(prefix []string) *cobra.Command {
-	c := sim.Campaign{}
-	var keep sim.Keep
+	c := simulation.Campaign{}
+	var keep simulation.Keep
 	var format string
 	var plan, writes bool
 	var step int
@@ -40,10 +40,10 @@ and the command to reproduce it is printed.`,
 				return &Error{CodeFailed, err}
 			}
 			c.Keep = keep.Of
-			c.Runner = &sim.Runner{Command: append(append([]string{executable}, prefix...), simServe)}
+			c.Runner = &simulation.Runner{Command: append(append([]string{executable}, prefix...), simServe)}
 			defer c.Runner.Close()
 			c.Note = func(text string, args ...any) { fmt.Fprintf(cmd.ErrOrStderr(), text+"\n", args...) }
-			var totals *sim.Totals
+			var totals *simulation.Totals
 			switch {
 			case writes && keep.Crash != "":
 				totals, err = c.OneWrite(cmd.Context(), keep.Crash)
@@ -56,7 +56,7 @@ and the command to reproduce it is printed.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&c.Tier, "tier", sim.TierCluster, "one of "+strings.Join(sim.Tiers, ", "))
+	f.StringVar(&c.Tier, "tier", simulation.TierCluster, "one of "+strings.Join(simulation.Tiers, ", "))
 	f.Uint64Var(&c.First, "first", 1, "first seed")
 	f.IntVar(&c.Seeds, "seeds", 100, "number of seeds")
 	f.StringVar(&keep.Ops, "ops", "", "comma-separated operations of the plan to keep, or none (default: all)")
@@ -77,12 +77,12 @@ and the command to reproduce it is printed.`,
 func simServeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: simServe, Hidden: true, Args: cobra.NoArgs,
-		Run: func(*cobra.Command, []string) { sim.Serve(os.Stdin, os.Stdout) },
+		Run: func(*cobra.Command, []string) { simulation.Serve(os.Stdin, os.Stdout) },
 	}
 }
 
-func printPlan(w io.Writer, tier string, seed uint64, keep sim.Keep) error {
-	p, err := sim.Generate(tier, seed)
+func printPlan(w io.Writer, tier string, seed uint64, keep simulation.Keep) error {
+	p, err := simulation.Generate(tier, seed)
 	if err == nil {
 		err = keep.Of(&p)
 	}
@@ -96,7 +96,7 @@ func printPlan(w io.Writer, tier string, seed uint64, keep sim.Keep) error {
 
 // concludeSim prints a campaign's totals and returns an error that carries the exit code. err is
 // the error that stopped the campaign early, if any.
-func concludeSim(w io.Writer, t *sim.Totals, program, format string, err error) error {
+func concludeSim(w io.Writer, t *simulation.Totals, program, format string, err error) error {
 	if format == "json" {
 		e := json.NewEncoder(w)
 		e.SetIndent("", "  ")
@@ -117,12 +117,12 @@ func concludeSim(w io.Writer, t *sim.Totals, program, format string, err error) 
 	return nil
 }
 
-func printTotals(w io.Writer, t *sim.Totals, program string) {
+func printTotals(w io.Writer, t *simulation.Totals, program string) {
 	report.PrintInvariants(w, t.Checks)
 	var kinds []string
 	faults := 0
 	for _, kind := range sortedKeys(t.Fired) {
-		if kind == sim.WriteCrashesHit {
+		if kind == simulation.WriteCrashesHit {
 			continue
 		}
 		kinds = append(kinds, fmt.Sprintf("%d %s", t.Fired[kind], kind))

@@ -11,7 +11,7 @@ import (
 
 	"encoding/json"
 
-	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
 )
 
 // vitalsEvery is how often a node records its resource use.

@@ -1,5 +1,6 @@
 // Package testrun (test tooling) decides the size and the seeds of a test run. The default run uses
-// fixed seeds, so that it never fails by chance. Only tests use this package.
+// fixed seeds, so that it never fails by chance. It also mutates the seeds of fuzz targets. Only
+// tests use this package.
 package testrun
 
 import (

@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 // fullTier reports whether the test binary was built with the tag full. It is read from the binary:
 // if a build constraint set it, Go would compile each test that imports this package once for each
 // tier.
-var fullTier = slices.Contains(strings.Split(buildflags.BuildTags(false), ","), "full")
+var fullTier = slices.Contains(strings.Split(child.BuildTags(false), ","), "full")
 
 // Under the tag full, CI repeats only the tests that call Sized or Slow in their own body, which it
 // finds by those names. So do not call them from a helper.

@@ -11,7 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 )
 
 // A worker may have its own copy of an input, to which cp, git or an image build has given another
@@ -27,7 +27,7 @@ func (in *input) acceptCopy() error {
 	if in.stamp.Hash == "" {
 		return sdk.Permanent(fmt.Errorf("%s: %w since the job began, or this worker has %s: "+
 			"submit the job again once all workers have the same file (cp -p and rsync -t keep the time)",
-			in.path, ErrChanged, datamarker.UnverifiedCopy))
+			in.path, ErrChanged, mapreduce.UnverifiedCopy))
 	}
 	hash, err := copyHashes.of(in.ctx, in.local, now)
 	if err != nil {

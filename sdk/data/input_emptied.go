@@ -3,7 +3,7 @@ package data
 import (
 	"strconv"
 
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 )
 
 // A job can skip a whole input within the limit of SkipBad, and then replace an export by an empty
@@ -12,7 +12,7 @@ import (
 
 const allSkippedText = "all records of a source or a file were skipped: see the list of bad records"
 
-var allSkipped = mrstats.Input.Label("skipped", allSkippedText)
+var allSkipped = mapreduce.Input.Label("skipped", allSkippedText)
 
 // keptInputs has the inputs that a split has records of, and whether it has kept any of them. An
 // input is the job's source, a side of Both, or a file that is read in several splits.
@@ -74,7 +74,7 @@ func hasEmptiedInput(runs []run) bool {
 // noticeEmptied adds the notice allSkipped, unless a task has already reported one of its files.
 func noticeEmptied(c *Counters) {
 	for text := range c.Noticed {
-		if mrstats.HasLabel(text, []string{string(mrstats.Input) + ":skipped"}) {
+		if mapreduce.HasLabel(text, []string{string(mapreduce.Input) + ":skipped"}) {
 			return
 		}
 	}

@@ -8,14 +8,14 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 )
 
 // Whoever starts a job by name writes its Source as JSON, and may leave out the format.
 
 func (linkedData) ExampleOf(t reflect.Type) string {
 	if t.ConvertibleTo(reflect.TypeFor[sourceSpec]()) {
-		return datamarker.SourceExample
+		return mapreduce.SourceExample
 	}
 	return ""
 }

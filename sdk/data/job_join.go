@@ -8,7 +8,7 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
@@ -112,7 +112,7 @@ func (j *joiner[K, L, R, Out]) reduce(ctx context.Context, key K, values iter.Se
 	values(j.yield)
 	if j.isNull != nil && j.pairs > before && j.isNull(reflect.ValueOf(&j.key).Elem()) {
 		const text = "pairs have matched on a null key, which they would not in SQL: emit no null keys on one side"
-		notice.In(ctx).At("Join").About(mrstats.Key, "null", text, int64(j.pairs-before))
+		notice.In(ctx).At("Join").About(mapreduce.Key, "null", text, int64(j.pairs-before))
 	}
 	if j.err == nil && j.outer && !j.sawRight {
 		return j.pair(nil)

@@ -9,7 +9,7 @@ import (
 	"io/fs"
 	"slices"
 
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
@@ -33,9 +33,9 @@ type lineage struct {
 }
 
 var (
-	unknownLineage = mrstats.Input.Label("unchecked",
+	unknownLineage = mapreduce.Input.Label("unchecked",
 		"the notices of a table are unknown, as it is partial, unreadable or from an older release: compute it again")
-	missingSplits = mrstats.Input.Label("incomplete", "Tolerate or Need has left out splits of the input")
+	missingSplits = mapreduce.Input.Label("incomplete", "Tolerate or Need has left out splits of the input")
 )
 
 // splitCounts shows whether all input was mapped and checked. Release 0.6 drops it, so it is zero
@@ -55,7 +55,7 @@ func countSplits(runs []run) splitCounts {
 	return counts
 }
 
-func gapsOf(runs []run) (gaps mrstats.Gaps) {
+func gapsOf(runs []run) (gaps mapreduce.Gaps) {
 	for i := range runs {
 		if stats := runs[i].Stats; stats != nil {
 			gaps.Add(stats.Gaps)
@@ -142,7 +142,7 @@ func (p *program) lineageOf(ctx context.Context, made []reduceOutput, total Coun
 	}
 	l := lineage{Upstream: planned.Upstream, Notices: slices.Clone(planned.Upstream), Finished: true}
 	for _, text := range own {
-		l.Notices = append(l.Notices, mrstats.Attribute(p.name, text))
+		l.Notices = append(l.Notices, mapreduce.Attribute(p.name, text))
 	}
 	return l, nil
 }

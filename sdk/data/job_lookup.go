@@ -11,7 +11,7 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/shared"
@@ -65,7 +65,7 @@ func loadLookupTable[K comparable, V any](ctx context.Context, from Table[K, V])
 	t.byEncoding, err = loadRows(ctx, from, func(key K) (string, error) {
 		if isNull != nil && isNull(reflect.ValueOf(key)) {
 			const text = "the table has a null key, which matches null, unlike in SQL: leave out its row"
-			notices.About(mrstats.Key, "null", text, 0)
+			notices.About(mapreduce.Key, "null", text, 0)
 		}
 		return t.encode(key)
 	})

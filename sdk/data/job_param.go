@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
@@ -191,7 +191,7 @@ func (p *param) get(ctx context.Context) (any, error) {
 // noticeError records an error of Get. Only a task that ignores it succeeds and reports the notice.
 func (t *taskParams) noticeError(p *param, err error) {
 	text := "a mapper or reducer has ignored the error of Get: " + err.Error()
-	notice.In(t.ctx).At("parameter "+p.name).About(mrstats.Parameter, p.name, text, 0)
+	notice.In(t.ctx).At("parameter "+p.name).About(mapreduce.Parameter, p.name, text, 0)
 	if !linked.Attempts.IsPermanent(err) {
 		t.unavailable.Store(true)
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 )
 
@@ -37,7 +37,7 @@ func (p *program) withStrict(accepted []string) *program {
 	own.strict = true
 	own.accepted = slices.Concat(p.accepted, accepted)
 	for _, label := range accepted {
-		if !mrstats.IsLabel(label) {
+		if !mapreduce.IsLabel(label) {
 			const want = `the kind and field at the end of a notice, such as "absent:coupon"`
 			panic(fmt.Sprintf("data: %s: Strict(%q) needs %s", p.name, label, want))
 		}
@@ -45,11 +45,11 @@ func (p *program) withStrict(accepted []string) *program {
 	return &own
 }
 
-func (p *program) accepts(notice string) bool { return mrstats.HasLabel(notice, p.accepted) }
+func (p *program) accepts(notice string) bool { return mapreduce.HasLabel(notice, p.accepted) }
 
 // doubtsOf returns the texts of the notices about values.
 func doubtsOf(c Counters) (texts []string) {
-	for _, n := range mrstats.Doubts(c) {
+	for _, n := range mapreduce.Doubts(c) {
 		texts = append(texts, n.Name)
 	}
 	return texts
@@ -62,34 +62,34 @@ func addGate[T any](p *program, results sdk.Ref[[]T], parts func([]T) []reduceOu
 	if !p.strict {
 		return options
 	}
-	gate := ownTask(p.name+mrstats.GateSuffix, func(ctx context.Context, results []T) (mrstats.Verdict, error) {
+	gate := ownTask(p.name+mapreduce.GateSuffix, func(ctx context.Context, results []T) (mapreduce.Verdict, error) {
 		return p.gate(ctx, parts(results))
 	})
 	return append(options, sdk.After(sdk.Then(results, gate, sdk.StepName("strict"))))
 }
 
-func (p *program) gate(ctx context.Context, made []reduceOutput) (mrstats.Verdict, error) {
+func (p *program) gate(ctx context.Context, made []reduceOutput) (mapreduce.Verdict, error) {
 	t, err := p.table(made)
 	if err != nil || len(made) == 0 {
-		return mrstats.Verdict{}, err
+		return mapreduce.Verdict{}, err
 	}
 	l, err := p.lineageOf(ctx, made, t.Counters)
 	if err != nil {
-		return mrstats.Verdict{}, err
+		return mapreduce.Verdict{}, err
 	}
 	return p.verdict(ctx, l.Notices)
 }
 
 // verdict also logs the accepted notices, for a node that cannot read the result. They have the
 // level of the notices themselves, so that a log has both or neither.
-func (p *program) verdict(ctx context.Context, texts []string) (mrstats.Verdict, error) {
+func (p *program) verdict(ctx context.Context, texts []string) (mapreduce.Verdict, error) {
 	if err := p.rejectNotices(ctx, texts); err != nil {
-		return mrstats.Verdict{}, err
+		return mapreduce.Verdict{}, err
 	}
 	for _, text := range texts {
-		sdk.Log(ctx).Warn(mrstats.AcceptedPrefix + text)
+		sdk.Log(ctx).Warn(mapreduce.AcceptedPrefix + text)
 	}
-	return mrstats.Verdict{Accepted: texts}, nil
+	return mapreduce.Verdict{Accepted: texts}, nil
 }
 
 // rejectNotices returns the error of a strict job with a notice that it does not accept, or nil.
@@ -129,11 +129,11 @@ func (p *program) checkedFor(o *output, name string, table sdk.Ref[Stored]) sdk.
 		return parts, nil
 	})
 	type checked struct {
-		mrstats.Verdict
+		mapreduce.Verdict
 		Table Stored `json:"table"`
 	}
 	type gateInput = sdk.Pair[Stored, []Counters]
-	gate := ownTask(name+mrstats.GateSuffix, func(ctx context.Context, in gateInput) (checked, error) {
+	gate := ownTask(name+mapreduce.GateSuffix, func(ctx context.Context, in gateInput) (checked, error) {
 		var total Counters
 		for _, c := range in.Second {
 			total.Add(c)

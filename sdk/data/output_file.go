@@ -25,7 +25,7 @@ import (
 type partFile struct {
 	File
 	Receipt export.Receipt `json:"receipt,omitzero" fanfold:"shapeless"`
-	// Noticed is for mrstats.ExportNotices.
+	// Noticed is for mapreduce.ExportNotices.
 	Noticed map[string]int64 `json:"noticed,omitempty" fanfold:"shapeless"`
 	// Checked is set, instead of the rest, by a check.
 	Checked bool `json:"checked,omitempty" fanfold:"shapeless"`

@@ -13,8 +13,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
@@ -131,20 +130,20 @@ func (t *Stored) remove(ctx context.Context) error {
 	if t.Dir == "" {
 		return nil
 	}
-	if !storefiles.IsJobDir(t.Dir) {
+	if !mapreduce.IsJobDir(t.Dir) {
 		return fmt.Errorf("%q is not a job's directory: the table was not produced by a MapReduce", t.Dir)
 	}
 	store, err := Open(t.Store)
 	if err != nil {
 		return err
 	}
-	var caller storefiles.Caller
+	var caller mapreduce.Caller
 	log := slog.Default()
 	if linked.Attempts.InTask(ctx) {
 		caller = taskCluster
 		log = sdk.Log(ctx)
 	}
-	shared, err := storefiles.ClearJob(ctx, store, t.Dir, caller)
+	shared, err := mapreduce.ClearJob(ctx, store, t.Dir, caller)
 	if shared {
 		log.Warn("the table is not removed: "+sharedNotice, "store", t.Store, "dir", t.Dir)
 	}
@@ -282,7 +281,7 @@ func (p *program) table(made []reduceOutput) (Stored, error) {
 		return Stored{}, err
 	}
 	t := Stored{Ordered: !p.reduces(), Parts: []Part{}, KeyType: types.KeyType, ValueType: types.ValueType}
-	var files mrstats.Comparison // of a Map; otherwise the shuffle has compared them
+	var files mapreduce.Comparison // of a Map; otherwise the shuffle has compared them
 	for _, r := range made {
 		files.Add(r.Stats)
 		t.Counters.Add(r.Mapped)
@@ -331,7 +330,7 @@ func (p *program) finish(ctx context.Context, made []reduceOutput) (Stored, erro
 	if err := made[0].Work.removeIntermediate(ctx, t.Parts); err != nil {
 		return t, err
 	}
-	// mrstats.Logged reads these lines.
+	// mapreduce.Logged reads these lines.
 	notice.Log(sdk.Log(ctx), t.Counters.Notices())
 	sdk.Log(ctx).Info("finished", "rows", t.Rows, "bytes", t.Bytes, "parts", len(t.Parts), "skipped", t.Skipped)
 	return t, nil
@@ -349,12 +348,12 @@ func (w workspace) removeIntermediate(ctx context.Context, table []Part) error {
 	for _, part := range table {
 		keep = append(keep, part.Name)
 	}
-	shared, err := storefiles.ClearJob(ctx, store, w.Dir, taskCluster, keep...)
+	shared, err := mapreduce.ClearJob(ctx, store, w.Dir, taskCluster, keep...)
 	if shared {
 		sdk.Log(ctx).Info("intermediate files are kept: " + sharedNotice)
 	}
 	if err == nil && w.Scanned {
-		_, err = storefiles.ClearJob(ctx, store, scanDir(ctx), taskCluster)
+		_, err = mapreduce.ClearJob(ctx, store, scanDir(ctx), taskCluster)
 	}
 	return err
 }

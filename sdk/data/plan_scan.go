@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
@@ -127,7 +127,7 @@ func (p *program) listScans(ctx context.Context, in sourceSpec, order string) ([
 		return nil, nil
 	}
 	// An earlier run may have failed.
-	if _, err := storefiles.ClearJob(ctx, pl.store, pl.work.Dir, taskCluster); err != nil {
+	if _, err := mapreduce.ClearJob(ctx, pl.store, pl.work.Dir, taskCluster); err != nil {
 		return nil, fmt.Errorf("write to the store %s: %w", pl.work.Store, err)
 	}
 	splits, err := pl.writeSplits(ctx, scans)

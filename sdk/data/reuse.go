@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/combine"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
@@ -78,8 +78,8 @@ type cachedRun struct {
 
 	Noticed  map[string]int64    `json:"noticed,omitempty"`
 	Unfilled map[string][]string `json:"unfilled,omitempty"`
-	Readings []mrstats.Reading   `json:"readings,omitempty"`
-	Gaps     mrstats.Gaps        `json:"gaps,omitempty"`
+	Readings []mapreduce.Reading `json:"readings,omitempty"`
+	Gaps     mapreduce.Gaps      `json:"gaps,omitempty"`
 	// Labeled is not set by release 0.6, whose runs have neither labels nor readings.
 	Labeled bool `json:"labeled,omitempty"`
 }

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -81,7 +81,7 @@ func newShelf(store Store, name string, reuse Reuse) *Shelf {
 		reuse.Version = executableHash()
 	}
 	reuse.Age, reuse.Bytes = cmp.Or(reuse.Age, shelfAge), cmp.Or(reuse.Bytes, shelfBytes)
-	return &Shelf{store, storefiles.CacheDir + strings.ReplaceAll(name, "/", "_") + "/", reuse}
+	return &Shelf{store, mapreduce.CacheDir + strings.ReplaceAll(name, "/", "_") + "/", reuse}
 }
 
 // executableHash returns a hash of the running executable. If it cannot be read, the result is a
@@ -174,7 +174,7 @@ func (s *Shelf) Get(ctx context.Context, key string, note any) (bool, error) {
 func invalidate(ctx context.Context, store Store, file string) error {
 	// Find the last dash, because the cache's name may contain dashes too.
 	end := strings.LastIndexByte(file, '-')
-	if end < 0 || !strings.HasPrefix(file, storefiles.CacheDir) || !storefiles.IsOwnFile(file[:end]) {
+	if end < 0 || !strings.HasPrefix(file, mapreduce.CacheDir) || !mapreduce.IsOwnFile(file[:end]) {
 		return nil
 	}
 	return store.Remove(ctx, file[:end])
@@ -191,11 +191,11 @@ type cacheEntry struct {
 func sweepShelves(ctx context.Context, store Store, now time.Time) error {
 	var dir string
 	results := map[string]*cacheEntry{}
-	for e, err := range store.List(ctx, storefiles.CacheDir) {
+	for e, err := range store.List(ctx, mapreduce.CacheDir) {
 		if err != nil {
 			return err
 		}
-		if !storefiles.IsOwnFile(e.Name) {
+		if !mapreduce.IsOwnFile(e.Name) {
 			continue
 		}
 		at := strings.LastIndexByte(e.Name, '/') + 1

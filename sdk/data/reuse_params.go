@@ -13,7 +13,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
@@ -73,7 +73,7 @@ func (h *paramHasher) addList(ctx context.Context, list []json.RawMessage) error
 
 func (h *paramHasher) addObject(ctx context.Context, doc []byte, members map[string]json.RawMessage) error {
 	var t Stored
-	if json.Unmarshal(doc, &t) == nil && storefiles.IsJobDir(t.Dir) {
+	if json.Unmarshal(doc, &t) == nil && mapreduce.IsJobDir(t.Dir) {
 		if err := h.addTable(ctx, &t); err != nil {
 			return err
 		}

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
@@ -77,7 +77,7 @@ func (l *LargeValues) Encode(plain, salt []byte) (e sdk.Encoded, err error) {
 	defer cancel()
 	days := max(1, int((min(cmp.Or(l.Keep, largeKeep), maxKeep)-1)/day)+1)
 	sum := sha256.Sum256(doc)
-	name := storefiles.LargeDir + strconv.Itoa(days) + "/" + hex.EncodeToString(sum[:])
+	name := mapreduce.LargeDir + strconv.Itoa(days) + "/" + hex.EncodeToString(sum[:])
 	if err := store.WriteFile(ctx, blobs, name, doc, true); err != nil {
 		return e, fmt.Errorf("write a large value to the store: %w", err)
 	}
@@ -97,7 +97,7 @@ func (l *LargeValues) Decode(e sdk.Encoded) ([]byte, error) {
 	}
 	name := string(e.Data)
 	hash := name[strings.LastIndexByte(name, '/')+1:]
-	if !strings.HasPrefix(name, storefiles.LargeDir) || strings.Contains(name, "..") {
+	if !strings.HasPrefix(name, mapreduce.LargeDir) || strings.Contains(name, "..") {
 		return nil, fmt.Errorf("%.100q names no place where a value can be stored", name)
 	}
 	store, err := Open(e.Key)
@@ -141,13 +141,13 @@ func (l *LargeValues) sweep(ctx context.Context, store Store) error {
 	if !due {
 		return nil
 	}
-	for e, err := range store.List(ctx, storefiles.LargeDir) {
+	for e, err := range store.List(ctx, mapreduce.LargeDir) {
 		if err != nil {
 			return err
 		}
-		days, _, _ := strings.Cut(strings.TrimPrefix(e.Name, storefiles.LargeDir), "/")
+		days, _, _ := strings.Cut(strings.TrimPrefix(e.Name, mapreduce.LargeDir), "/")
 		n, err := strconv.Atoi(days)
-		if err != nil || int(now.Sub(e.Changed)/day) < n || !storefiles.IsOwnFile(e.Name) {
+		if err != nil || int(now.Sub(e.Changed)/day) < n || !mapreduce.IsOwnFile(e.Name) {
 			continue
 		}
 		if err := store.Remove(ctx, e.Name); err != nil {

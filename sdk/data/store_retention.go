@@ -12,12 +12,12 @@ import (
 	"weak"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // A job's files are retained for as long as some job holds them. A hold is an empty file in the
-// job's directory; package storefiles has the layout.
+// job's directory; package mapreduce has the layout.
 //
 // Deleting the files of every job that the cluster does not know would be simpler, but would delete
 // the files of other clusters and namespaces that share the store. A hold therefore names the
@@ -29,9 +29,9 @@ const maxNesting = 64
 
 // holdOf returns a job's hold. known is the KnownJobs response that names its cluster and
 // namespace.
-func holdOf(known *sdk.KnownJobs, job string) storefiles.Hold {
+func holdOf(known *sdk.KnownJobs, job string) mapreduce.Hold {
 	sum := sha256.Sum256([]byte(known.Namespace))
-	return storefiles.Hold{Cluster: known.ClusterId, Namespace: hex.EncodeToString(sum[:8]), Job: job}
+	return mapreduce.Hold{Cluster: known.ClusterId, Namespace: hex.EncodeToString(sum[:8]), Job: job}
 }
 
 // holdFor records that job holds the files of owner. Its ancestors get holds too, because they
@@ -71,7 +71,7 @@ func exists(ctx context.Context, store Store, name string) error {
 // hold records that the current task's job holds the workspace's files. It is not an error if the
 // cluster is too old to support KnownJobs: the first sweep after an upgrade adds the hold.
 func (w workspace) hold(ctx context.Context, store Store) error {
-	err := holdFor(ctx, sdk.ClientOf(ctx), store, storefiles.OwnerOf(w.Dir), sdk.Info(ctx).Job)
+	err := holdFor(ctx, sdk.ClientOf(ctx), store, mapreduce.OwnerOf(w.Dir), sdk.Info(ctx).Job)
 	if errors.Is(err, errors.ErrUnsupported) {
 		sdk.Log(ctx).Warn("the job's files are not yet registered with it", "error", err.Error())
 		err = nil
@@ -134,7 +134,7 @@ func (s *holdSet) add(key holdKey) {
 }
 
 // taskCluster returns the ID of the cluster that runs the current task, or "" if the cluster does
-// not answer. It is a storefiles.Caller.
+// not answer. It is a mapreduce.Caller.
 func taskCluster(ctx context.Context) string {
 	known, err := sdk.ClientOf(ctx).KnownJobs(ctx)
 	if err != nil {
@@ -148,7 +148,7 @@ func taskCluster(ctx context.Context) string {
 // whose tasks receive or return it. Call it yourself if a job gets the table another way, such as
 // in a signal, and waits before reading it.
 func (t Stored) KeepFor(ctx context.Context, c *sdk.Client, job string) error {
-	owner := storefiles.OwnerOf(t.Dir)
+	owner := mapreduce.OwnerOf(t.Dir)
 	if owner == "" || owner == job || len(t.Parts) == 0 {
 		return nil
 	}

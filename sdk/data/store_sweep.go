@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 )
 
@@ -82,14 +82,14 @@ func Forget(ctx context.Context, cluster string) error {
 // jobFiles summarizes Fanfold's files in one job's directory.
 type jobFiles struct {
 	owner string
-	holds []storefiles.Hold
+	holds []mapreduce.Hold
 	// changed is when the newest file, other than a hold, was written.
 	changed time.Time
 }
 
 // add includes a file in the summary.
 func (f *jobFiles) add(e Entry) {
-	if h, ok := storefiles.ParseHold(e.Name); ok {
+	if h, ok := mapreduce.ParseHold(e.Name); ok {
 		f.holds = append(f.holds, h)
 	} else if e.Changed.After(f.changed) {
 		f.changed = e.Changed
@@ -101,15 +101,15 @@ func (f *jobFiles) add(e Entry) {
 func listJobs(ctx context.Context, store Store) iter.Seq2[jobFiles, error] {
 	return func(yield func(jobFiles, error) bool) {
 		var f jobFiles
-		for e, err := range store.List(ctx, storefiles.JobsDir) {
+		for e, err := range store.List(ctx, mapreduce.JobsDir) {
 			if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 				yield(jobFiles{}, err)
 				return
 			}
-			if !storefiles.IsOwnFile(e.Name) {
+			if !mapreduce.IsOwnFile(e.Name) {
 				continue
 			}
-			owner := storefiles.OwnerOf(e.Name)
+			owner := mapreduce.OwnerOf(e.Name)
 			if owner != f.owner {
 				if f.owner != "" && !yield(f, nil) {
 					return
@@ -156,7 +156,7 @@ func (s *sweeper) all(ctx context.Context) error {
 type jobStatus struct {
 	// hold is the hold that the job would have if it belonged to the sweeper's cluster and
 	// namespace.
-	hold  storefiles.Hold
+	hold  mapreduce.Hold
 	known bool
 }
 
@@ -209,7 +209,7 @@ func (s *sweeper) sweepDir(ctx context.Context, f jobFiles, said map[string]jobS
 			f.holds = append(f.holds, v.hold)
 		}
 	}
-	ended := slices.DeleteFunc(slices.Clone(f.holds), func(h storefiles.Hold) bool {
+	ended := slices.DeleteFunc(slices.Clone(f.holds), func(h mapreduce.Hold) bool {
 		return said[h.Job] != jobStatus{hold: h}
 	})
 	switch age := max(0, time.Since(f.changed)); {
@@ -228,14 +228,14 @@ func (s *sweeper) sweepDir(ctx context.Context, f jobFiles, said map[string]jobS
 
 // remove deletes a job's files and holds, unless they have changed since they were listed.
 func (s *sweeper) remove(ctx context.Context, f jobFiles) error {
-	dir := storefiles.JobDir(f.owner)
+	dir := mapreduce.JobDir(f.owner)
 	var now jobFiles
 	var names []string
 	for e, err := range s.store.List(ctx, dir) {
 		if err != nil {
 			return err
 		}
-		if storefiles.IsOwnFile(e.Name) {
+		if mapreduce.IsOwnFile(e.Name) {
 			now.add(e)
 			names = append(names, e.Name)
 		}
@@ -243,5 +243,5 @@ func (s *sweeper) remove(ctx context.Context, f jobFiles) error {
 	if now.changed.After(f.changed) || !slices.Equal(now.holds, f.holds) {
 		return nil
 	}
-	return storefiles.RemoveFiles(ctx, s.store, dir, names)
+	return mapreduce.RemoveFiles(ctx, s.store, dir, names)
 }

@@ -9,13 +9,13 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 )
 
 // Counters are the totals of a map-reduce: the files, bytes and records that it has read, skipped,
 // emitted and written, and in User those of [Count].
-type Counters = mrstats.Counters
+type Counters = mapreduce.Counters
 
 // Counters are limited because every task's result carries them through the cluster's log.
 const (
@@ -94,7 +94,7 @@ func newMeter(ctx context.Context) (context.Context, *meter) {
 }
 
 // stats returns the statistics of the pass: c, the user's counters, the notices and the timing.
-func (m *meter) stats(ctx context.Context, c Counters) (*mrstats.Task, error) {
+func (m *meter) stats(ctx context.Context, c Counters) (*mapreduce.Task, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.user) > 0 {
@@ -104,12 +104,12 @@ func (m *meter) stats(ctx context.Context, c Counters) (*mrstats.Task, error) {
 		c.User[name] = *n
 	}
 	c.Add(m.notices.Counters())
-	return &mrstats.Task{Counters: c, Worker: sdk.Info(ctx).Worker,
+	return &mapreduce.Task{Counters: c, Worker: sdk.Info(ctx).Worker,
 		StartedMS: m.started.UnixMilli(), TookMS: time.Since(m.started).Milliseconds()}, m.err
 }
 
 // splitStats is like stats for a map task, and also counts the files and bytes of its pieces.
-func (m *meter) splitStats(ctx context.Context, s split, pieces []piece, c Counters) (*mrstats.Task, error) {
+func (m *meter) splitStats(ctx context.Context, s split, pieces []piece, c Counters) (*mapreduce.Task, error) {
 	c.FilesRead, c.BytesRead = s.EmptyFiles, sizeOf(pieces)
 	c.FilesIgnored, c.InputsDiffering = s.IgnoredFiles, s.Work.Differing
 	for i := range pieces {
@@ -152,7 +152,7 @@ func describePieces(pieces []piece) (text string) {
 }
 
 // countersOf returns the counters in stats, which is nil in results from workers of release 0.2.
-func countersOf(stats *mrstats.Task) Counters {
+func countersOf(stats *mapreduce.Task) Counters {
 	if stats == nil {
 		return Counters{}
 	}

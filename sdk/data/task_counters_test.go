@@ -17,7 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -98,10 +98,10 @@ func TestCounters_CountOnceDespiteRetries(t *testing.T) {
 	})
 }
 
-func reportOf(t *testing.T, c *sdk.Client, job string) mrstats.Report {
+func reportOf(t *testing.T, c *sdk.Client, job string) mapreduce.Report {
 	t.Helper()
 	status, err := c.Status(t.Context(), job)
-	found := mrstats.Find(status)
+	found := mapreduce.Find(status)
 	if err != nil || len(found) != 1 {
 		t.Fatalf("%d map-reduces, %v", len(found), err)
 	}

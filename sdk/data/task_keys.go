@@ -70,7 +70,7 @@ type largestKey struct {
 	records int
 }
 
-// describe returns the mrstats.Task.Input of a reduce task, or "" if it has called no reducer.
+// describe returns the mapreduce.Task.Input of a reduce task, or "" if it has called no reducer.
 func (l largestKey) describe() string {
 	switch l.records {
 	case 0:

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -68,7 +68,7 @@ func TestMapper_NamesTheNumberOfAPlainRow(t *testing.T) {
 func noteLargestKey(reported *atomic.Value) sdk.Interceptor {
 	return func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
 		doc, err := next(ctx, input)
-		var result struct{ Stats mrstats.Task }
+		var result struct{ Stats mapreduce.Task }
 		if path.Base(sdk.Info(ctx).Step) == "reduce" && json.Unmarshal(doc, &result) == nil {
 			reported.Store(result.Stats.Input)
 		}

@@ -8,7 +8,7 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/combine"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
@@ -26,8 +26,8 @@ type run struct {
 	Kept   keptInputs   `json:"kept,omitempty"`
 	// Lines is the number of lines in each bucket of a streaming job, where one record may stand
 	// for many lines.
-	Lines []int64       `json:"lines,omitempty"`
-	Stats *mrstats.Task `json:"stats,omitempty"`
+	Lines []int64         `json:"lines,omitempty"`
+	Stats *mapreduce.Task `json:"stats,omitempty"`
 	codec.RowTypes
 
 	// Accidental is set if the mapper has ignored an error that may not recur, so that the run must

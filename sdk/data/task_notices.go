@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
@@ -48,7 +48,7 @@ func (p *program) noticeOrder(notices *notice.Set, w workspace) {
 	if p.lacksOrder(w.Order) {
 		text := fmt.Sprintf("the job was submitted with an order by %.120s, which a worker "+
 			"lacks: register the job that OrderValues returns", codec.ShownType(w.Order))
-		notices.At("OrderValues").About(mrstats.Key, "order", text, 0)
+		notices.At("OrderValues").About(mapreduce.Key, "order", text, 0)
 	}
 }
 
@@ -141,13 +141,13 @@ func familyCounters(ctx context.Context, c *sdk.Client, log *slog.Logger, job st
 			err := c.ReadStepResult(ctx, jobs[i], step.GetName(), &doc)
 			return doc.Bytes(), err
 		}
-		for _, m := range mrstats.Find(status) {
+		for _, m := range mapreduce.Find(status) {
 			var table Stored
 			if doc, err := results(m.Finish); err == nil && json.Unmarshal(doc, &table) == nil {
 				add(table)
 			}
 		}
-		exported, _ := mrstats.ExportNotices(status, results)
+		exported, _ := mapreduce.ExportNotices(status, results)
 		total.Add(exported)
 		for child, err := range c.List(ctx, sdk.JobFilter{PartOf: jobs[i]}) {
 			if err != nil || len(jobs) > maxCheckedJobs {

@@ -13,7 +13,7 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
@@ -25,9 +25,9 @@ type reduceOutput struct {
 	Work workspace `json:"work"`
 	Part Part      `json:"part"`
 	// N and Mapped are copied from the reduceInput.
-	N      int           `json:"n,omitempty"`
-	Mapped Counters      `json:"mapped,omitzero"`
-	Stats  *mrstats.Task `json:"stats,omitempty"`
+	N      int             `json:"n,omitempty"`
+	Mapped Counters        `json:"mapped,omitzero"`
+	Stats  *mapreduce.Task `json:"stats,omitempty"`
 	codec.RowTypes
 }
 

@@ -7,7 +7,7 @@ import (
 	"io"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 )
 
@@ -48,7 +48,7 @@ func (p *program) shuffle(ctx context.Context, runs []run) ([]reduceInput, error
 	list := valueWriter{name: w.temporary("runs-%x", sdk.Fence(ctx))}
 	gaps := gapsOf(runs)
 	var mapped Counters
-	var files mrstats.Comparison
+	var files mapreduce.Comparison
 	for i := range runs {
 		if err := addCounters(&mapped, countersOf(runs[i].Stats)); err != nil {
 			return nil, err

@@ -12,9 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
@@ -38,7 +36,7 @@ type workspace struct {
 
 	Splits splitCounts `json:"splits,omitzero" fanfold:"shapeless"`
 	// Gaps are those of all map tasks. Only the first partition has them.
-	Gaps mrstats.Gaps `json:"gaps,omitempty" fanfold:"shapeless"`
+	Gaps mapreduce.Gaps `json:"gaps,omitempty" fanfold:"shapeless"`
 }
 
 // marker is a file that the plan task writes. Other tasks look for it to verify that they reach the
@@ -52,7 +50,7 @@ func dirOf(ctx context.Context, suffix string) string {
 	if i := strings.LastIndexByte(info.Step, '/'); i >= 0 {
 		name = fmt.Sprintf("%08x", crc32.Checksum([]byte(info.Step[:i]), castagnoli))
 	}
-	return storefiles.JobDir(info.Job) + name + "-" + suffix + "/"
+	return mapreduce.JobDir(info.Job) + name + "-" + suffix + "/"
 }
 
 // planDir returns the directory for one execution of the plan task. Its attempts share it, but the
@@ -72,7 +70,7 @@ func (w workspace) open(ctx context.Context) (Store, error) {
 		return nil, w.unreachable(ctx, err)
 	}
 	// A forked job continues with the files of the original job, and must hold them.
-	if storefiles.OwnerOf(w.Dir) != sdk.Info(ctx).Job {
+	if mapreduce.OwnerOf(w.Dir) != sdk.Info(ctx).Job {
 		return store, w.hold(ctx, store)
 	}
 	w.holdOnce(ctx, store)
@@ -85,7 +83,7 @@ func (w workspace) unreachable(ctx context.Context, err error) error {
 	worker, store := sdk.Info(ctx).Worker, cmp.Or(w.Store, "?")
 	if errors.Is(err, fs.ErrNotExist) || (errors.Is(err, fs.ErrPermission) && !strings.Contains(w.Store, "://")) {
 		return fmt.Errorf("%s to a folder or bucket that they share, and submit the job again (a retry keeps its store): "+
-			"worker %s cannot find this job's data in the store %s: %w", datamarker.StoreAdvice, worker, store, err)
+			"worker %s cannot find this job's data in the store %s: %w", mapreduce.StoreAdvice, worker, store, err)
 	}
 	return fmt.Errorf("%w (worker %s, store %s)", err, worker, store)
 }

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	pages "github.com/fanfold/fanfold/cluster/dashboard"
+	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
@@ -18,7 +18,7 @@ import (
 // ui/jobs to a path that the application exempts from its login. Therefore a path that anything in
 // front of the handler might have read as a link's or an asset's never leads to a page.
 
-const assetsPath = pages.Path + "assets/"
+const assetsPath = cluster.DashboardPath + "assets/"
 
 // maxDecodings is how many layers of percent-encoding are removed from a path. Each proxy or router
 // may remove one.
@@ -48,12 +48,12 @@ func dashboardTarget(r *http.Request) string {
 		return assetsPath + name
 	case mayBeExempt(r):
 		return ""
-	case isRoot && strings.HasSuffix(clean+"/", pages.Path):
-		return pages.Path
+	case isRoot && strings.HasSuffix(clean+"/", cluster.DashboardPath):
+		return cluster.DashboardPath
 	case isRoot:
 		return "/"
-	case strings.HasSuffix(dir, pages.Path):
-		return pages.Path + name
+	case strings.HasSuffix(dir, cluster.DashboardPath):
+		return cluster.DashboardPath + name
 	}
 	return ""
 }

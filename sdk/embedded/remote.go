@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
@@ -149,7 +148,7 @@ func (e *endpoint) request(ctx context.Context, r *http.Request) *http.Request {
 	out.URL.RawQuery = r.URL.RawQuery
 	out.Header = visitorHeaders(r)
 	if e.isURL {
-		out.Header.Set(api.VisitedHostHeader, r.Host)
+		out.Header.Set(wire.VisitedHostHeader, r.Host)
 		out.Host = e.base.Host
 	}
 	return out

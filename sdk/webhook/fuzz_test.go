@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // FuzzVerify parses its input as headers, an empty line and a body. Every scheme must reject a body
@@ -19,7 +19,7 @@ import (
 func FuzzVerify(f *testing.F) {
 	const stamp, original = "1800000000", `{"id":"evt_1","Type":"x","data":{"type":[1,null]},"type":"paid"}`
 	now, secrets := time.Unix(1_800_000_000, 0), [][]byte{[]byte("old"), []byte("new")}
-	fuzz.FuzzBatch{Seeds: fuzz.FuzzSeeds(
+	testrun.FuzzBatch{Seeds: testrun.FuzzSeeds(
 		fmt.Sprintf("Webhook-Id: m\nWebhook-Timestamp: %s\nWebhook-Signature: v1,AAAA v1,%s\n\n%s", stamp, base64.StdEncoding.EncodeToString(standardSum(secrets[1], "m", stamp, []byte(original))), original),
 		fmt.Sprintf("X-GitHub-Delivery: m\nX-GitHub-Event: push\nX-Hub-Signature-256: sha256=%x\n\n%s", sum(secrets[1], []byte(original)), original),
 		fmt.Sprintf("Stripe-Signature: t=%s,v0=00,v1=%x\n\n%s", stamp, sum(secrets[1], []byte(stamp+"."+original)), original),

@@ -23,7 +23,7 @@ type codecs struct {
 }
 
 var wanted = map[protoreflect.FullName]codecs{
-	// fsm/entry/fast_path.go has the same list.
+	// fsm/internal/logentry/fast_path.go has the same list.
 	"fanfold.fsm.v1": {
 		messages: []protoreflect.Name{"SubmitJob", "CompleteTask", "CompleteItems", "FailTask", "ReleaseTask", "WriteJournal"},
 		features: []string{"marshal", "size", "unmarshal", "unmarshal_unsafe", "utf8"},

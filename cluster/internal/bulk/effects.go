@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -184,16 +184,16 @@ func (e *effects) selects(c fsm.Candidate) bool {
 // noteEnd accounts for a job that is canceled, fails, or is compensated by its parent.
 func (e *effects) noteEnd(c fsm.Candidate, s share) {
 	if c.Compensates() {
-		e.note(glance.Abandoned, c, s)
+		e.note(statusview.Abandoned, c, s)
 	}
 	if c.HasEffects() {
-		e.note(glance.Compensated, c, s)
+		e.note(statusview.Compensated, c, s)
 	}
 	if c.WouldKeepEffect() {
-		e.note(glance.EffectKept, c, s)
+		e.note(statusview.EffectKept, c, s)
 	}
 	if c.HoldsAwaitedKey() {
-		e.note(glance.KeyPassed, c, s)
+		e.note(statusview.KeyPassed, c, s)
 		e.passesKey = true
 	}
 }
@@ -207,15 +207,15 @@ func (e *effects) cancelBelow(c fsm.Candidate, s share) (losesChild bool) {
 		case (s.ifParentFails || detached) && e.selects(child):
 			losesChild = true
 		case detached && unfinished && !s.ifParentFails:
-			e.note(glance.JobNotReached, child, s)
+			e.note(statusview.JobNotReached, child, s)
 		case detached:
 		case unfinished || child.State() == fsm.JobSuccess:
 			e.noteEnd(child, s)
 			if child.MayHaveChildren() && e.cancelBelow(child, s) && s.ifParentFails {
 				losesChild = true
-				e.note(glance.ParentFails, child, share{weight: s.weight})
+				e.note(statusview.ParentFails, child, share{weight: s.weight})
 			} else if unfinished {
-				e.note(glance.JobReached, child, s)
+				e.note(statusview.JobReached, child, s)
 			}
 		}
 	})
@@ -239,7 +239,7 @@ func (e *effects) failAbove(c fsm.Candidate) {
 		if detached || !more { // no walk from higher up comes here
 			e.families = append(e.families, parent.ID[:]...)
 			s := share{weight: 1, ifParentFails: true}
-			e.note(glance.ParentFails, parent, share{weight: 1})
+			e.note(statusview.ParentFails, parent, share{weight: 1})
 			e.noteEnd(parent, s)
 			e.addBelow(parent, s)
 		}
@@ -254,7 +254,7 @@ func (e *effects) retryBelow(c fsm.Candidate, s share) {
 		lacksResult := child.State() != fsm.JobSuccess || child.Compensated()
 		hasOwnTurn := detached && e.selects(child)
 		if child.State().Ended() && lacksResult && !hasOwnTurn && !hasStuckCompensation(child) {
-			e.note(glance.JobReached, child, s)
+			e.note(statusview.JobReached, child, s)
 			e.retryBelow(child, s)
 		}
 	})
@@ -269,12 +269,12 @@ func (e *effects) applyBelow(c fsm.Candidate, s share, included bool) {
 		case !reached && e.selects(child):
 			return
 		case reached && e.applies(child):
-			e.note(glance.JobReached, child, s)
+			e.note(statusview.JobReached, child, s)
 			if deletes {
 				e.noteDeletion(child, s)
 			}
 		case deletes || e.applies(child):
-			e.note(glance.JobNotReached, child, s)
+			e.note(statusview.JobNotReached, child, s)
 		}
 		if child.MayHaveChildren() {
 			e.applyBelow(child, s, reached)
@@ -285,10 +285,10 @@ func (e *effects) applyBelow(c fsm.Candidate, s share, included bool) {
 // noteDeletion accounts for a job that is deleted.
 func (e *effects) noteDeletion(c fsm.Candidate, s share) {
 	if by, ok := c.CompensationJob(); ok && !e.selects(by) { // it has copies of the inputs
-		e.note(glance.JobNotReached, by, s)
+		e.note(statusview.JobNotReached, by, s)
 	}
 	stuck := c.Compensates() && c.State() != fsm.JobSuccess
 	if stuck || c.OwedCompensation() {
-		e.note(glance.Abandoned, c, s)
+		e.note(statusview.Abandoned, c, s)
 	}
 }

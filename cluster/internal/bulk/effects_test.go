@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -105,7 +105,7 @@ func (s *site) previewCall(q *apiv1.PreviewBulkRequest) (*apiv1.PreviewBulkRespo
 // counts has numbers of jobs by workflow, or by kind of effect and workflow.
 type counts = map[string]int
 
-func countsOf(p *glance.Preview) counts {
+func countsOf(p *statusview.Preview) counts {
 	all := counts{}
 	for _, w := range p.Workflows {
 		all[w.Workflow] += int(w.Jobs)
@@ -121,7 +121,7 @@ func countsOf(p *glance.Preview) counts {
 }
 
 func (s *site) preview(op *apiv1.BulkOperation) counts {
-	return countsOf(must(glance.PreviewOperation(s.previewCall, "", op)))
+	return countsOf(must(statusview.PreviewOperation(s.previewCall, "", op)))
 }
 
 func (s *site) wantPreview(op *apiv1.BulkOperation, want counts) {
@@ -153,10 +153,10 @@ func TestPreview_NamesTheRefundsBehindOneChild(t *testing.T) {
 		l.take()
 		want := counts{"receipt": 1, "PARENT_FAILS billing": 1, "COMPENSATED? invoice": 5}
 		for id := range s.list(&filter{Workflow: "receipt"}) {
-			if got := countsOf(must(glance.PreviewJobs(s.previewCall, "", "CANCEL", id))); !cmp.Equal(got, want) {
+			if got := countsOf(must(statusview.PreviewJobs(s.previewCall, "", "CANCEL", id))); !cmp.Equal(got, want) {
 				t.Errorf("by ID: %v", got)
 			}
-			if got := countsOf(must(glance.PreviewJobs(s.previewCall, "other", "CANCEL", id))); len(got) > 0 {
+			if got := countsOf(must(statusview.PreviewJobs(s.previewCall, "other", "CANCEL", id))); len(got) > 0 {
 				t.Errorf("another namespace sees %v", got)
 			}
 		}
@@ -280,7 +280,7 @@ func (s *site) checkCancel(l *ledger, operation *apiv1.BulkOperation) {
 	p := s.preview(operation)
 	s.slowly(operation)
 	ran, refunds := l.take()
-	mayRun := strings.Contains(fmt.Sprint(p), glance.KeyPassed) || strings.Contains(fmt.Sprint(p), glance.ParentFails)
+	mayRun := strings.Contains(fmt.Sprint(p), statusview.KeyPassed) || strings.Contains(fmt.Sprint(p), statusview.ParentFails)
 	for _, id := range ran {
 		if selected[id] != nil || !mayRun {
 			s.t.Errorf("%v ran a task of %s; its preview: %v", operation, before[id].GetWorkflow(), p)
@@ -364,8 +364,8 @@ func TestPreview_SaysWhenItEstimates(t *testing.T) {
 			q.Counted = []byte{0, 1, 0, 0}
 			return s.previewCall(q)
 		}
-		for estimate, call := range map[bool]glance.PreviewCall{false: s.previewCall, true: afterManyReads} {
-			p := must(glance.PreviewOperation(call, "", op("CANCEL", &filter{Workflow: "campaign"})))
+		for estimate, call := range map[bool]statusview.PreviewCall{false: s.previewCall, true: afterManyReads} {
+			p := must(statusview.PreviewOperation(call, "", op("CANCEL", &filter{Workflow: "campaign"})))
 			if p.Estimate != estimate || countsOf(p)["REACHED mail"] != 200 {
 				t.Errorf("want an estimate: %v, got %v", estimate, p.Consequences())
 			}

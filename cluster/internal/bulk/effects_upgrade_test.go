@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/cluster/glance"
 	"github.com/fanfold/fanfold/cluster/internal/bulk"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
@@ -27,7 +27,7 @@ func TestPreview_WarnsOfAKeptEffectUntilTheUpgrade(t *testing.T) {
 	}
 	wantWarning := func(want string) {
 		t.Helper()
-		got := must(glance.PreviewJobs(call, "", "CANCEL", grant.Task.Job.String())).Consequences()
+		got := must(statusview.PreviewJobs(call, "", "CANCEL", grant.Task.Job.String())).Consequences()
 		if len(got) != 1 || !got[0].Harmful || !strings.HasPrefix(got[0].Text, want) {
 			t.Errorf("the consequences are %v, want only the warning %q", got, want)
 		}

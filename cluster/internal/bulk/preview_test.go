@@ -3,7 +3,7 @@ package bulk_test
 import (
 	"testing"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -20,7 +20,7 @@ func TestPreview_PredictsWhichPurgesAreRejected(t *testing.T) {
 		l.take()
 		var rejected uint64
 		for id := range s.list(&filter{Workflow: "leaf"}) {
-			p := must(glance.PreviewJobs(s.previewCall, "", "DELETE", id))
+			p := must(statusview.PreviewJobs(s.previewCall, "", "DELETE", id))
 			_, err := s.api.PurgeJob(t.Context(), &apiv1.PurgeJobRequest{Id: id})
 			if (p.Jobs == 1) != (err == nil) {
 				t.Errorf("the purge returns %v after the preview %+v", err, p)

@@ -3,7 +3,7 @@ package bulk
 import (
 	"strings"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -25,7 +25,7 @@ func (p page) addSample(c fsm.Candidate) {
 	if p.text != "" {
 		match = wordAround(string(c.SearchText()), p.text)
 	}
-	if glance.WantsSample(p.res.Samples, match) {
+	if statusview.WantsSample(p.res.Samples, match) {
 		sample := &apiv1.BulkSample{Job: c.ID.String(), Input: p.query.Excerpt(c, sampleBytes), Match: match}
 		p.res.Samples = append(p.res.Samples, sample)
 	}

@@ -9,7 +9,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 )
 
 // heldElsewhere reports whether an error of Lock means that the lock is held.

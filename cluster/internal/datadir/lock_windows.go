@@ -7,7 +7,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 )
 
 const errSharingViolation = syscall.Errno(32)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 )
 
 // StateDir is the directory of the state machine's data:

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 )
 
 // The StateDir may be the user's own directory named "state", or a link to a disk with other

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 type apiError struct{ info *apiv1.ErrorInfo }
@@ -22,7 +22,7 @@ func infoOf(err error) *apiv1.ErrorInfo {
 	if own, ok := errors.AsType[*apiError](err); ok {
 		return own.info
 	}
-	if info := errorinfo.ErrorInfo(err); info != nil {
+	if info := wire.ErrorInfo(err); info != nil {
 		return info
 	}
 	return &apiv1.ErrorInfo{Code: "OUTCOME_UNKNOWN",

@@ -1,4 +1,4 @@
-// Package humanize formats numbers, sizes and durations for sentences that people read.
+// Package humanize formats numbers, sizes, durations and states for people to read.
 package humanize
 
 import (

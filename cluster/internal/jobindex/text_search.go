@@ -44,23 +44,26 @@ func NewText(open func() *fsm.View) *TextIndex {
 	return &TextIndex{open: open, room: sizeLimit(7)}
 }
 
-// TextQuery selects the jobs that match a filter and contain a text. See find.Query.
+// TextQuery selects the jobs that match a filter and contain a text in their ID, key, headers,
+// attributes, last error, workflow and task names, or the start of their input.
 type TextQuery struct {
-	fsm.JobFilter
-	Text  string
+	fsm.JobFilter        // must have a namespace
+	Text          string // case-insensitive
+	// Keep, unless it is nil, is a further test for the jobs that match.
 	Keep  func(fsm.JobID) (bool, error)
-	After fsm.JobID
-	Limit int
+	After fsm.JobID // Next of the previous page; zero for the first page
+	Limit int       // page size
 }
 
-// TextPage is a page of results. See find.Found.
+// TextPage is a page of jobs, newest ID first.
 type TextPage struct {
 	Jobs     []*fsm.JobView
-	Next     fsm.JobID
-	Searched uint64
+	Next     fsm.JobID // TextQuery.After for the next page; zero if all jobs have been searched
+	Searched uint64    // number of jobs examined
 }
 
-// Find returns one page of results. v is a view of the same state.
+// Find returns one page of results. v is a view of the same state. A search stops after about
+// 250 ms, so a page may be short or empty even though Next is set.
 func (f *TextIndex) Find(v *fsm.View, q TextQuery) (TextPage, error) {
 	s := search{v: v, q: q, text: strings.ToLower(q.Text), deadline: time.Now().Add(searchTimeout), graphs: map[fsm.GraphHash]bool{}}
 	if mayBeID(s.text) {

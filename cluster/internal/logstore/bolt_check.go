@@ -8,7 +8,7 @@ import (
 	"hash/fnv"
 	"os"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 )
 
 // boltFile validates a bolt file before bolt opens it.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
-	"github.com/fanfold/fanfold/cluster/wal"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
+	"github.com/fanfold/fanfold/cluster/internal/wal"
 )
 
 // Bolt checksums only its meta pages, so a flipped bit in an entry would be applied or replicated.

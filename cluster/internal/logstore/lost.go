@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 )
 
 // HasVotes reports whether the stable store in dir contains a term or a vote. It changes nothing.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/cluster/wal"
+	"github.com/fanfold/fanfold/cluster/internal/wal"
 )
 
 func TestOpen_DoesNotReplaceALostLog(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
-	"github.com/fanfold/fanfold/cluster/wal"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
+	"github.com/fanfold/fanfold/cluster/internal/wal"
 )
 
 // Stores are a node's log store and stable store.

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/wal"
+	"github.com/fanfold/fanfold/cluster/internal/wal"
 )
 
 func walStores(dir string) (Stores, error) { return Open(dir, WAL, vfs.Default, wal.Options{}) }

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/wal"
+	"github.com/fanfold/fanfold/cluster/internal/wal"
 )
 
 // DefaultSizeLimit is the size limit of the log on a large disk.

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
-	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // vote is what Raft reads of its vote.
@@ -196,8 +196,8 @@ func FuzzVotes(f *testing.F) {
 	for count := range byte(3) { // the leaf with the three keys says that it has fewer
 		seeds = append(seeds, bytes.ReplaceAll(seed, []byte{0, 0, boltLeaf, 0, 3, 0}, []byte{0, 0, boltLeaf, 0, count, 0}))
 	}
-	fuzz.FuzzBatch{Seeds: seeds, Mutations: 1000}.Fuzz(f, func(t *testing.T, content []byte) {
-		fuzz.WriteFuzzFile(t, path, content)
+	testrun.FuzzBatch{Seeds: seeds, Mutations: 1000}.Fuzz(f, func(t *testing.T, content []byte) {
+		testrun.WriteFuzzFile(t, path, content)
 		if got, err := read(); !errors.Is(err, atomicfile.ErrCorrupt) && (err != nil || got != "7 7 n2") {
 			t.Fatalf("%q, %v", got, err)
 		}

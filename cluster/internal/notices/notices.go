@@ -15,7 +15,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -48,7 +48,7 @@ type Notice struct {
 	Text     string
 	Accepted bool // by a strict job of the family
 
-	inVerdict string // its text in a mrstats.Verdict
+	inVerdict string // its text in a mapreduce.Verdict
 }
 
 // Family is a job with its descendants.
@@ -84,7 +84,7 @@ func hasMapReduce(g *dag.Graph) bool {
 	for i := range g.Steps {
 		status.Steps = append(status.Steps, &apiv1.StepStatus{Name: g.Steps[i].Name, Task: g.Steps[i].Task})
 	}
-	return len(mrstats.Find(status)) > 0
+	return len(mapreduce.Find(status)) > 0
 }
 
 // Family never fails, because a damaged job must not hide a status or other problems.
@@ -117,15 +117,15 @@ func (r *Reader) Family(top fsm.JobID) Family {
 }
 
 // add adds the counters of a map-reduce, or of an export if the name is empty.
-func (j *Job) add(mapReduce string, c mrstats.Counters) {
+func (j *Job) add(mapReduce string, c mapreduce.Counters) {
 	j.Skipped += uint64(max(0, c.RecordsSkipped))
-	for _, doubt := range mrstats.Doubts(c) {
+	for _, doubt := range mapreduce.Doubts(c) {
 		n := Notice{Text: doubt.Name[:min(len(doubt.Name), maxText)], inVerdict: doubt.Name}
 		if doubt.Value > 0 {
 			n.Text += fmt.Sprintf(" (count %d)", doubt.Value)
 		}
 		if mapReduce != "" {
-			n.inVerdict = mrstats.Attribute(mapReduce, doubt.Name)
+			n.inVerdict = mapreduce.Attribute(mapReduce, doubt.Name)
 		}
 		j.Notices = append(j.Notices, n)
 	}
@@ -145,9 +145,9 @@ func statusOf(j *fsm.JobView) *apiv1.JobStatus {
 }
 
 // logged returns what each step of a job's current run has logged.
-func (r *Reader) logged(j *fsm.JobView) (map[string]mrstats.Logged, error) {
+func (r *Reader) logged(j *fsm.JobView) (map[string]mapreduce.Logged, error) {
 	page, err := r.View.Logs(j.ID, fsm.LogFilter{MinLevel: math.MinInt32}, 0, maxLogChunks)
-	steps := map[string]mrstats.Logged{}
+	steps := map[string]mapreduce.Logged{}
 	for _, line := range page.Lines {
 		r.bytes += len(line.Text)
 		if line.Run == j.Run {
@@ -166,9 +166,9 @@ func (r *Reader) read(j *Job, accepted map[string]bool) error {
 		return err
 	}
 	status := statusOf(view)
-	logs := sync.OnceValues(func() (map[string]mrstats.Logged, error) { return r.logged(view) })
+	logs := sync.OnceValues(func() (map[string]mapreduce.Logged, error) { return r.logged(view) })
 	// result returns a step's log instead if a codec has encoded any of the result.
-	result := func(step *apiv1.StepStatus) ([]byte, *mrstats.Logged, error) {
+	result := func(step *apiv1.StepStatus) ([]byte, *mapreduce.Logged, error) {
 		to := limitedBuffer{reader: r}
 		err := r.View.StepResult(&to, j.ID, step.GetName())
 		if err != nil || !bytes.Contains(to.doc.Bytes(), []byte(`{"$encoded":`)) {
@@ -178,10 +178,10 @@ func (r *Reader) read(j *Job, accepted map[string]bool) error {
 		return nil, new(steps[step.GetName()]), err
 	}
 	for _, step := range status.GetSteps() {
-		if !strings.HasSuffix(step.GetTask(), mrstats.GateSuffix) || step.GetSucceeded() == 0 {
+		if !strings.HasSuffix(step.GetTask(), mapreduce.GateSuffix) || step.GetSucceeded() == 0 {
 			continue
 		}
-		var verdict mrstats.Verdict
+		var verdict mapreduce.Verdict
 		if doc, logged, err := result(step); err != nil {
 			return err
 		} else if logged != nil {
@@ -193,11 +193,11 @@ func (r *Reader) read(j *Job, accepted map[string]bool) error {
 			accepted[text] = true
 		}
 	}
-	for _, m := range mrstats.Find(status) {
+	for _, m := range mapreduce.Find(status) {
 		if m.Finish.GetSucceeded() == 0 {
 			continue
 		}
-		var table struct{ Counters mrstats.Counters }
+		var table struct{ Counters mapreduce.Counters }
 		if doc, logged, err := result(m.Finish); err != nil {
 			return err
 		} else if logged != nil {
@@ -208,8 +208,8 @@ func (r *Reader) read(j *Job, accepted map[string]bool) error {
 		}
 		j.add(m.Name, table.Counters)
 	}
-	var encoded mrstats.Counters
-	exported, err := mrstats.ExportNotices(status, func(step *apiv1.StepStatus) ([]byte, error) {
+	var encoded mapreduce.Counters
+	exported, err := mapreduce.ExportNotices(status, func(step *apiv1.StepStatus) ([]byte, error) {
 		doc, logged, err := result(step)
 		if logged != nil {
 			encoded.Add(logged.Counters)

@@ -18,7 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
@@ -216,7 +216,7 @@ func (r Restore) writeMember(dir string, term uint64, who datadir.Identity) erro
 }
 
 // machineRecord is the key of the state machine's metadata record, which contains the cluster ID
-// (fsm/record/keys.go).
+// (fsm/internal/record/keys.go).
 var machineRecord = []byte("\x01state")
 
 // assignClusterID gives a closed state a new cluster ID. It writes to the store directly, because

@@ -15,7 +15,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/txtar"
 
-	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 var restoreFaults = flag.Bool("faults", false,
@@ -41,7 +41,7 @@ func TestFaults(t *testing.T) {
 			cmd := exec.Command("go", "test", "-overlay", overlay, "./cluster", "-count=1", "-timeout=0",
 				"-vet=off", "-failfast", "-run=^TestOperator$", "-operator.seeds=300")
 			cmd.Dir = repository
-			cmd.Env = buildflags.BuildEnv()
+			cmd.Env = child.BuildEnv()
 			output, _ := cmd.CombinedOutput() // a failed build must not count, so the text decides
 			t.Logf("%s", output)
 			if !regexp.MustCompile(violation).Match(output) {

@@ -3,7 +3,7 @@ package problems
 import (
 	"slices"
 
-	"github.com/fanfold/fanfold/cluster/internal/history"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -48,7 +48,7 @@ func (f *Facts) badInputs(task string) uint64 {
 func (f *Facts) successesBeside(task string, fromMS, failedMS int64) (succeeded uint64) {
 	// Later backoffs outlast the history, which then no longer has the time between two failures.
 	old := f.lasts(fromMS, endedFor)
-	for _, in := range f.intervals(history.Key{Task: task}) {
+	for _, in := range f.intervals(metrichistory.Key{Task: task}) {
 		if in.EndMS > fromMS && (old || in.StartMS <= failedMS) {
 			succeeded += in.Succeeded
 		}

@@ -5,8 +5,8 @@ import (
 	"sort"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -72,7 +72,7 @@ func (f *Facts) diedInBurst(w *fsm.DeadWorkflow) bool {
 
 // successesBetween estimates the successes between two times. An interval grows longer with its age,
 // and must not lend all of its successes to a short outage, or that alert would clear by itself.
-func (f *Facts) successesBetween(intervals []history.Interval, fromMS, untilMS int64) uint64 {
+func (f *Facts) successesBetween(intervals []metrichistory.Interval, fromMS, untilMS int64) uint64 {
 	succeeded := f.unrecordedSuccesses(intervals, fromMS, untilMS)
 	first := sort.Search(len(intervals), func(i int) bool { return intervals[i].EndMS > fromMS })
 	for _, in := range intervals[first:] {
@@ -87,7 +87,7 @@ func (f *Facts) successesBetween(intervals []history.Interval, fromMS, untilMS i
 
 // unrecordedSuccesses estimates the successes between two times that precede the history, as after
 // an upgrade or on a new node. Until the node has seen an hour, it assumes none.
-func (f *Facts) unrecordedSuccesses(intervals []history.Interval, fromMS, untilMS int64) float64 {
+func (f *Facts) unrecordedSuccesses(intervals []metrichistory.Interval, fromMS, untilMS int64) float64 {
 	if len(intervals) == 0 || fromMS >= intervals[0].StartMS || !f.lasts(intervals[0].StartMS, time.Hour) {
 		return 0
 	}

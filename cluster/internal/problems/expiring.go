@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -13,7 +13,7 @@ import (
 // has no attempt, and leaves no backlog, so nothing else shows that its work is lost.
 func (f *Facts) expiringTasks() (all []found) {
 	for _, line := range f.Timelines {
-		expires := slices.ContainsFunc(line.Intervals, func(in history.Interval) bool { return in.Expired > 0 })
+		expires := slices.ContainsFunc(line.Intervals, func(in metrichistory.Interval) bool { return in.Expired > 0 })
 		if line.Task == "" || !expires {
 			continue
 		}
@@ -28,7 +28,7 @@ func (f *Facts) expiringTasks() (all []found) {
 	return all
 }
 
-func (f *Facts) expiring(line *history.Timeline) *apiv1.Problem {
+func (f *Facts) expiring(line *metrichistory.Timeline) *apiv1.Problem {
 	// The few jobs of a burst that start in time succeed after the others have expired. That ends
 	// nothing.
 	rule := taskRule

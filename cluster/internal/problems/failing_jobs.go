@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -33,7 +33,7 @@ const (
 )
 
 // jobsOf returns the timeline of a workflow's jobs, which may be empty.
-func (f *Facts) jobsOf(workflow string) []history.Interval {
+func (f *Facts) jobsOf(workflow string) []metrichistory.Interval {
 	for _, line := range f.Workflows {
 		if line.Task == workflow {
 			return line.Intervals
@@ -57,7 +57,7 @@ func (f *Facts) failingWorkflows() (all []found) {
 	return all
 }
 
-func (f *Facts) failingJobs(line *history.Timeline, e *episode) *apiv1.Problem {
+func (f *Facts) failingJobs(line *metrichistory.Timeline, e *episode) *apiv1.Problem {
 	name := line.Task
 	p := &apiv1.Problem{
 		SinceMs: line.Intervals[e.first].StartMS, Command: f.command("dead", "groups", "--workflow", name),
@@ -91,7 +91,7 @@ func (f *Facts) failingJobs(line *history.Timeline, e *episode) *apiv1.Problem {
 
 // mostlyRepaired reports whether most jobs of the episode have been retried, replaced or discarded.
 // A short retention removes jobs too, so the last minutes must not be bad enough by themselves.
-func (f *Facts) mostlyRepaired(line *history.Timeline, e *episode, w *fsm.DeadWorkflow) bool {
+func (f *Facts) mostlyRepaired(line *metrichistory.Timeline, e *episode, w *fsm.DeadWorkflow) bool {
 	left := w.Children // their times are not known
 	for _, ms := range w.DiedMS {
 		if ms >= line.Intervals[e.first].StartMS {
@@ -109,7 +109,7 @@ func (f *Facts) mostlyRepaired(line *history.Timeline, e *episode, w *fsm.DeadWo
 }
 
 // fewBadInputs reports whether the episode may be no more than one small batch of bad inputs.
-func (e *episode) fewBadInputs(line *history.Timeline) bool {
+func (e *episode) fewBadInputs(line *metrichistory.Timeline) bool {
 	var timeouts uint64
 	for _, in := range line.Intervals[e.first : e.last+1] {
 		timeouts += in.Expired
@@ -122,7 +122,7 @@ func (e *episode) fewBadInputs(line *history.Timeline) bool {
 // stragglers reports whether the failed jobs are at most a tenth of those that were submitted with
 // them. Failing can take much longer than succeeding: when 10 of 1,000 approvals time out on the next
 // day, no other job ends beside them.
-func (e *episode) stragglers(line *history.Timeline) bool {
+func (e *episode) stragglers(line *metrichistory.Timeline) bool {
 	latest := line.Intervals[e.last]
 	failedLifeMS := int64(latest.RunMS / max(latest.Failed, 1))
 	fromMS := line.Intervals[e.first].StartMS - failedLifeMS

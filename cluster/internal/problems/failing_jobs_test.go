@@ -6,15 +6,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/history"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // jobsAt returns jobs that ended some time ago, after a lifetime.
-func jobsAt(age, life time.Duration, succeeded, failed uint64) history.Interval {
+func jobsAt(age, life time.Duration, succeeded, failed uint64) metrichistory.Interval {
 	lifeMS := uint64(life.Milliseconds())
-	return history.Interval{StartMS: ago(age), EndMS: ago(age) + fsm.SampleMS, Point: history.Point{
+	return metrichistory.Interval{StartMS: ago(age), EndMS: ago(age) + fsm.SampleMS, Point: metrichistory.Point{
 		Succeeded: succeeded, SucceededLifeMS: succeeded * lifeMS, Failed: failed, RunMS: failed * lifeMS,
 	}}
 }
@@ -33,55 +33,55 @@ func verdict(f Facts, code string) string {
 }
 
 // deaths returns a time for each failed job, oldest first.
-func deaths(intervals []history.Interval) (diedMS []int64) {
+func deaths(intervals []metrichistory.Interval) (diedMS []int64) {
 	for _, in := range intervals {
 		diedMS = append(diedMS, slices.Repeat([]int64{in.StartMS}, int(in.Failed))...)
 	}
 	return diedMS
 }
 
-func workflowFacts(intervals []history.Interval, diedMS ...int64) Facts {
+func workflowFacts(intervals []metrichistory.Interval, diedMS ...int64) Facts {
 	dead := &fsm.DeadWorkflow{DiedMS: diedMS, TopLevel: uint64(len(diedMS)), WorstHour: uint64(len(diedMS))}
 	dead.Newest.Workflow = "w"
 	return Facts{
-		Workflows: []history.Timeline{{Key: history.Key{Task: "w"}, Intervals: intervals}},
+		Workflows: []metrichistory.Timeline{{Key: metrichistory.Key{Task: "w"}, Intervals: intervals}},
 		Dead:      []*fsm.DeadWorkflow{dead},
 	}
 }
 
 func TestFailingJobs_Verdicts(t *testing.T) {
 	const minute, day = time.Minute, 24 * time.Hour
-	var rare []history.Interval
+	var rare []metrichistory.Interval
 	for i := 5; i > 0; i-- {
 		rare = append(rare, jobsAt(time.Duration(i)*40*minute, 0, 0, 1))
 	}
 	for _, c := range []struct {
 		name     string
-		jobs     []history.Interval
+		jobs     []metrichistory.Interval
 		repaired int
 		want     string
 	}{
 		{name: "four jobs", jobs: rare[1:]},
 		{name: "every rare job", jobs: rare, want: "severe"},
-		{name: "a small burst", jobs: []history.Interval{jobsAt(9*minute, 0, 0, 30)}, want: "listed"},
-		{name: "a new large burst", jobs: []history.Interval{jobsAt(minute, 0, 0, 88)}, want: "listed"},
-		{name: "a large burst", jobs: []history.Interval{jobsAt(9*minute, 0, 0, 88)}, want: "severe"},
+		{name: "a small burst", jobs: []metrichistory.Interval{jobsAt(9*minute, 0, 0, 30)}, want: "listed"},
+		{name: "a new large burst", jobs: []metrichistory.Interval{jobsAt(minute, 0, 0, 88)}, want: "listed"},
+		{name: "a large burst", jobs: []metrichistory.Interval{jobsAt(9*minute, 0, 0, 88)}, want: "severe"},
 		{
 			name: "a burst that was dealt with", repaired: 18, want: "listed",
-			jobs: []history.Interval{jobsAt(7*minute, 0, 0, 19), jobsAt(minute, 0, 0, 2)},
+			jobs: []metrichistory.Interval{jobsAt(7*minute, 0, 0, 19), jobsAt(minute, 0, 0, 2)},
 		},
 		{
 			name: "a short retention", repaired: 90, want: "severe",
-			jobs: []history.Interval{jobsAt(7*minute, 0, 0, 90), jobsAt(minute, 0, 0, 9)},
+			jobs: []metrichistory.Interval{jobsAt(7*minute, 0, 0, 90), jobsAt(minute, 0, 0, 9)},
 		},
-		{name: "repaired", jobs: []history.Interval{jobsAt(9*minute, 0, 0, 88), jobsAt(minute, 0, 5, 0)}},
+		{name: "repaired", jobs: []metrichistory.Interval{jobsAt(9*minute, 0, 0, 88), jobsAt(minute, 0, 5, 0)}},
 		{
 			name: "the stragglers of a batch", want: "listed",
-			jobs: []history.Interval{jobsAt(day+8*minute, minute, 940, 0), jobsAt(9*minute, day, 0, 60)},
+			jobs: []metrichistory.Interval{jobsAt(day+8*minute, minute, 940, 0), jobsAt(9*minute, day, 0, 60)},
 		},
 		{
 			name: "long jobs that used to succeed", want: "severe",
-			jobs: []history.Interval{jobsAt(time.Hour, 7*day, 9000, 0), jobsAt(9*minute, 7*day, 0, 60)},
+			jobs: []metrichistory.Interval{jobsAt(time.Hour, 7*day, 9000, 0), jobsAt(9*minute, 7*day, 0, 60)},
 		},
 	} {
 		if got := verdict(workflowFacts(c.jobs, deaths(c.jobs)[c.repaired:]...), "JOBS_FAILING"); got != c.want {
@@ -118,10 +118,10 @@ func TestDeadJobs_VerdictDoesNotChangeWithTheResolution(t *testing.T) {
 		}
 		return diedMS
 	}
-	point := func(age time.Duration, succeeded uint64, active time.Duration) []history.Interval {
-		return []history.Interval{{
+	point := func(age time.Duration, succeeded uint64, active time.Duration) []metrichistory.Interval {
+		return []metrichistory.Interval{{
 			StartMS: ago(age), EndMS: ago(age - step),
-			Point: history.Point{Succeeded: succeeded, ActiveMS: active.Milliseconds()},
+			Point: metrichistory.Point{Succeeded: succeeded, ActiveMS: active.Milliseconds()},
 		}}
 	}
 	for _, c := range []struct {
@@ -143,27 +143,27 @@ func TestDeadJobs_VerdictDoesNotChangeWithTheResolution(t *testing.T) {
 }
 
 func TestFailing_IsNotSevereWhileRetriesSucceed(t *testing.T) {
-	flaky := history.Point{Succeeded: 1000, Failed: 200, Recovered: 195}
+	flaky := metrichistory.Point{Succeeded: 1000, Failed: 200, Recovered: 195}
 	for _, c := range []struct {
 		name         string
-		earlier, now history.Point
+		earlier, now metrichistory.Point
 		want         string
 	}{
 		{name: "retries succeed", now: flaky, want: "listed"},
 		{
 			name: "few tasks fail all attempts", want: "severe",
-			now: history.Point{Succeeded: 920, Failed: 400, Repeated: 320},
+			now: metrichistory.Point{Succeeded: 920, Failed: 400, Repeated: 320},
 		},
 		{
-			name: "they no longer do", earlier: history.Point{Succeeded: 100_000, Failed: 20_000, Recovered: 20_000},
-			now: history.Point{Succeeded: 500, Failed: 500, Recovered: 10}, want: "severe",
+			name: "they no longer do", earlier: metrichistory.Point{Succeeded: 100_000, Failed: 20_000, Recovered: 20_000},
+			now: metrichistory.Point{Succeeded: 500, Failed: 500, Recovered: 10}, want: "severe",
 		},
 	} {
-		line := history.Timeline{Key: history.Key{Task: "t"}, Intervals: []history.Interval{
+		line := metrichistory.Timeline{Key: metrichistory.Key{Task: "t"}, Intervals: []metrichistory.Interval{
 			{StartMS: ago(time.Hour), EndMS: ago(6 * time.Minute), Point: c.earlier},
 			{StartMS: ago(6 * time.Minute), EndMS: now, Point: c.now},
 		}}
-		if got := verdict(Facts{Timelines: []history.Timeline{line}}, "FAILING"); got != c.want {
+		if got := verdict(Facts{Timelines: []metrichistory.Timeline{line}}, "FAILING"); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}

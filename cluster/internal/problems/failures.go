@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -47,7 +47,7 @@ var taskRule = episodeRule{oneIn: 10, minExcess: minExcess, minQuiet: minQuiet, 
 // attempts counts finished attempts.
 type attempts struct{ failed, succeeded uint64 }
 
-func attemptsIn(intervals ...history.Interval) (a attempts) {
+func attemptsIn(intervals ...metrichistory.Interval) (a attempts) {
 	for _, in := range intervals {
 		a = a.plus(attempts{in.Failed, in.Succeeded})
 	}
@@ -82,14 +82,14 @@ type episode struct {
 }
 
 // endedBy reports whether the episode was over at a time.
-func (e *episode) endedBy(line *history.Timeline, ms int64) bool {
+func (e *episode) endedBy(line *metrichistory.Timeline, ms int64) bool {
 	quiet := ms - line.Intervals[e.last].EndMS
 	refuted := quiet >= e.rule.minQuiet.Milliseconds() && e.within.refutedBy(e.after.succeeded)
 	return refuted || quiet >= e.rule.maxQuiet.Milliseconds()
 }
 
 // firstFailures counts the tasks that began to fail in the episode.
-func (e *episode) firstFailures(line *history.Timeline) (tasks uint64) {
+func (e *episode) firstFailures(line *metrichistory.Timeline) (tasks uint64) {
 	for _, in := range line.Intervals[e.first : e.last+1] {
 		tasks += in.Failed - min(in.Repeated, in.Failed)
 	}
@@ -99,14 +99,14 @@ func (e *episode) firstFailures(line *history.Timeline) (tasks uint64) {
 // severe reports whether the episode is more than a few bad inputs: it has many failures, or
 // nothing but failures for long. The retries of one task, or of tasks that first failed earlier,
 // say nothing about the share of work that fails; withRetrying judges those.
-func (e *episode) severe(line *history.Timeline) bool {
+func (e *episode) severe(line *metrichistory.Timeline) bool {
 	return e.firstFailures(line) > 1 && (e.within.failed >= manyFailures || e.onlyFails(line))
 }
 
 // retriesSucceed reports whether the failures of the episode's last minutes have cost little but
 // time: most of those tasks have recovered, and at most a tenth of all are left failing or dead.
 // Looking further back would let hours of harmless failures excuse a real outage.
-func (e *episode) retriesSucceed(line *history.Timeline) bool {
+func (e *episode) retriesSucceed(line *metrichistory.Timeline) bool {
 	fromMS := line.Intervals[e.last].EndMS - stalledAfter.Milliseconds()
 	var began, recovered, succeeded uint64
 	for _, in := range line.Intervals[e.first:] {
@@ -121,7 +121,7 @@ func (e *episode) retriesSucceed(line *history.Timeline) bool {
 }
 
 // onlyFails reports whether the episode has had nothing but failures for long.
-func (e *episode) onlyFails(line *history.Timeline) bool {
+func (e *episode) onlyFails(line *metrichistory.Timeline) bool {
 	var streak attempts
 	for _, in := range slices.Backward(line.Intervals[e.first:]) {
 		streak = streak.plus(attemptsIn(in))
@@ -136,7 +136,7 @@ func (e *episode) onlyFails(line *history.Timeline) bool {
 }
 
 // lastEpisode returns the latest episode that is worth reporting, or nil.
-func lastEpisode(line *history.Timeline, rule episodeRule) (reported *episode) {
+func lastEpisode(line *metrichistory.Timeline, rule episodeRule) (reported *episode) {
 	var e *episode
 	for i, in := range line.Intervals {
 		a := attemptsIn(in)
@@ -159,7 +159,7 @@ func lastEpisode(line *history.Timeline, rule episodeRule) (reported *episode) {
 
 // strong returns the first and last interval in which the failure rate is at least half that of the
 // episode. The usual few failures just before or after it do not move those.
-func (e *episode) strong(line *history.Timeline) (first, last int) {
+func (e *episode) strong(line *metrichistory.Timeline) (first, last int) {
 	weak := func(i int) bool { return attemptsIn(line.Intervals[i]).rate() < e.within.rate()/2 }
 	for first = e.first; first < e.last && weak(first); {
 		first++
@@ -171,7 +171,7 @@ func (e *episode) strong(line *history.Timeline) (first, last int) {
 }
 
 // culprit returns the worker version with which the episode began, if there is one.
-func (e *episode) culprit(line *history.Timeline) (history.Mark, bool) {
+func (e *episode) culprit(line *metrichistory.Timeline) (metrichistory.Mark, bool) {
 	first, _ := e.strong(line)
 	onset := line.Intervals[first]
 	v, ok := lastVersionBefore(line, onset.EndMS)
@@ -188,11 +188,11 @@ func (e *episode) culprit(line *history.Timeline) (history.Mark, bool) {
 }
 
 // repair returns the worker version with which the episode ended, if there is one.
-func (e *episode) repair(line *history.Timeline) (history.Mark, bool) {
+func (e *episode) repair(line *metrichistory.Timeline) (metrichistory.Mark, bool) {
 	first, last := e.strong(line)
-	i := slices.IndexFunc(line.Intervals[e.last+1:], func(in history.Interval) bool { return in.Succeeded > 0 })
+	i := slices.IndexFunc(line.Intervals[e.last+1:], func(in metrichistory.Interval) bool { return in.Succeeded > 0 })
 	if i < 0 {
-		return history.Mark{}, false
+		return metrichistory.Mark{}, false
 	}
 	success := line.Intervals[e.last+1+i]
 	v, ok := lastVersionBefore(line, success.EndMS)
@@ -200,13 +200,13 @@ func (e *episode) repair(line *history.Timeline) (history.Mark, bool) {
 		v.AtMS >= line.Intervals[first].EndMS && v.AtMS >= line.Intervals[last].StartMS-drainTime.Milliseconds()
 }
 
-func lastVersionBefore(line *history.Timeline, ms int64) (history.Mark, bool) {
+func lastVersionBefore(line *metrichistory.Timeline, ms int64) (metrichistory.Mark, bool) {
 	for _, v := range slices.Backward(line.Versions) {
 		if v.AtMS < ms {
 			return v, true
 		}
 	}
-	return history.Mark{}, false
+	return metrichistory.Mark{}, false
 }
 
 func (f *Facts) failingTasks() (all []found) {
@@ -225,7 +225,7 @@ func (f *Facts) failingTasks() (all []found) {
 	return all
 }
 
-func (f *Facts) failing(line *history.Timeline, e *episode) *apiv1.Problem {
+func (f *Facts) failing(line *metrichistory.Timeline, e *episode) *apiv1.Problem {
 	p := &apiv1.Problem{Task: line.Task, SinceMs: line.Intervals[e.first].StartMS, Command: f.command("job", "list", "--task", line.Task, "--state", "FAILURE")}
 	began, advice := "", "Read the errors, and fix their cause."
 	if v, ok := e.culprit(line); ok {

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -55,7 +55,7 @@ func (f *Facts) lateForSlot(q *apiv1.Queue, t fsm.WaitingTask) bool {
 	}
 	sinceMS := f.unthrottledSince(t.Lane, t.SinceMS)
 	for _, task := range t.Siblings {
-		for _, in := range f.intervals(history.Key{Task: task}) {
+		for _, in := range f.intervals(metrichistory.Key{Task: task}) {
 			if in.Started+in.Succeeded > 0 {
 				sinceMS = max(sinceMS, in.EndMS)
 			}
@@ -71,7 +71,7 @@ func (f *Facts) fallsBehind(q *apiv1.Queue, sinceMS int64) bool {
 	peak := q.GetPending()
 	var started uint64
 	backlogKnown := false // it is not for the time before this node's start
-	for _, in := range f.intervals(history.Key{Queue: q.GetName()}) {
+	for _, in := range f.intervals(metrichistory.Key{Queue: q.GetName()}) {
 		if in.EndMS <= sinceMS {
 			continue
 		}
@@ -88,7 +88,7 @@ func (f *Facts) fallsBehind(q *apiv1.Queue, sinceMS int64) bool {
 // counts those that left, but each has run the line's first task, and only one at a time.
 func (f *Facts) grows(line fsm.ContendedKey) bool {
 	var succeeded, runMS uint64
-	for _, in := range f.intervals(history.Key{Task: line.Lane.Task}) {
+	for _, in := range f.intervals(metrichistory.Key{Task: line.Lane.Task}) {
 		if in.EndMS > line.RecentMS {
 			succeeded += in.Succeeded
 			runMS += in.Succeeded * uint64(in.RunP50)

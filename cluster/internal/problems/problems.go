@@ -16,8 +16,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -30,12 +30,12 @@ type Facts struct {
 	ResumedMS  map[string]int64 // by queue with a latency target: when its latest pause ended
 	Waiting    []fsm.WaitingRoute
 	Attempts   []fsm.LongAttempt // those that have run for LongAttempt
-	Timelines  []history.Timeline
-	Workflows  []history.Timeline  // of jobs; Task has the name of the workflow
-	Lost       []fsm.LostWorker    // newest first
-	Failing    []fsm.FailingWorker // those with minWorkerFailures
-	Held       []fsm.HeldFunction  // of all namespaces
-	Succeeded  map[string]int64    // by task: when it last succeeded; needed only with Failing or Census
+	Timelines  []metrichistory.Timeline
+	Workflows  []metrichistory.Timeline // of jobs; Task has the name of the workflow
+	Lost       []fsm.LostWorker         // newest first
+	Failing    []fsm.FailingWorker      // those with minWorkerFailures
+	Held       []fsm.HeldFunction       // of all namespaces
+	Succeeded  map[string]int64         // by task: when it last succeeded; needed only with Failing or Census
 	Census     []*fsm.RouteCensus
 	Workers    []fsm.SessionView
 	Conflicts  []fsm.GraphConflict
@@ -205,7 +205,7 @@ func describe(s fsm.Subject) string {
 }
 
 // intervals returns the timeline of a queue or a task, which may be empty.
-func (f *Facts) intervals(k history.Key) []history.Interval {
+func (f *Facts) intervals(k metrichistory.Key) []metrichistory.Interval {
 	for _, line := range f.Timelines {
 		if line.Queue == k.Queue && line.Task == k.Task {
 			return line.Intervals

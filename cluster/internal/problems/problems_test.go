@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/fanfold/fanfold/cluster/internal/history"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -57,9 +57,9 @@ func TestFind_OneProblemHidesNoOther(t *testing.T) {
 			{Worker: "w", Task: "unknown", Subject: fsm.Subject{Step: "s"}, SinceMS: ago(time.Hour)},
 			{Worker: "w", Task: "c", Subject: fsm.Subject{Step: "s"}, SinceMS: ago(time.Hour), CanceledMS: ago(time.Minute)},
 		},
-		Timelines: []history.Timeline{
-			{Key: history.Key{Task: "quick"}, Intervals: []history.Interval{{EndMS: ago(time.Hour), Point: history.Point{Succeeded: 9, RunP99: 50}}}},
-			{Key: history.Key{Queue: "idle"}, Intervals: []history.Interval{{EndMS: ago(time.Minute), Point: history.Point{WaitP99: 90_000}}}},
+		Timelines: []metrichistory.Timeline{
+			{Key: metrichistory.Key{Task: "quick"}, Intervals: []metrichistory.Interval{{EndMS: ago(time.Hour), Point: metrichistory.Point{Succeeded: 9, RunP99: 50}}}},
+			{Key: metrichistory.Key{Queue: "idle"}, Intervals: []metrichistory.Interval{{EndMS: ago(time.Minute), Point: metrichistory.Point{WaitP99: 90_000}}}},
 		},
 		Lost: []fsm.LostWorker{{Name: "new", WallMS: ago(time.Minute)}, {Name: "new", WallMS: ago(time.Hour)}, {Name: "old", WallMS: ago(23 * time.Hour)}},
 	}))
@@ -111,17 +111,17 @@ type phase struct {
 }
 
 // timeline draws perStep attempts for each 5 seconds of phases that end now.
-func timeline(r *rand.Rand, perStep int, phases ...phase) history.Timeline {
-	line, at := history.Timeline{Key: history.Key{Task: "t"}}, int64(now)
+func timeline(r *rand.Rand, perStep int, phases ...phase) metrichistory.Timeline {
+	line, at := metrichistory.Timeline{Key: metrichistory.Key{Task: "t"}}, int64(now)
 	for _, p := range phases {
 		at -= p.lasts.Milliseconds()
 	}
 	for _, p := range phases {
 		if p.version != "" {
-			line.Versions = append(line.Versions, history.Mark{AtMS: at, Kind: history.Version, Name: p.version})
+			line.Versions = append(line.Versions, metrichistory.Mark{AtMS: at, Kind: metrichistory.Version, Name: p.version})
 		}
 		for end := at + p.lasts.Milliseconds(); at < end; at += fsm.SampleMS {
-			in := history.Interval{StartMS: at, EndMS: at + fsm.SampleMS}
+			in := metrichistory.Interval{StartMS: at, EndMS: at + fsm.SampleMS}
 			for range perStep {
 				if r.Float64() < p.fails {
 					in.Failed++
@@ -162,7 +162,7 @@ func TestFailing_NamesOnlyTheDeployThatBeganIt(t *testing.T) {
 				tolerated = 60
 			}
 			for seed := range uint64(200) {
-				all := find(Facts{Timelines: []history.Timeline{timeline(rand.New(rand.NewPCG(seed, 0)), perStep, c.phases...)}})
+				all := find(Facts{Timelines: []metrichistory.Timeline{timeline(rand.New(rand.NewPCG(seed, 0)), perStep, c.phases...)}})
 				p := append(all, &apiv1.Problem{})[0]
 				named := func(intro string) string {
 					_, rest, _ := strings.Cut(p.GetEvidence(), intro)
@@ -199,9 +199,9 @@ func TestBackedUp_IsSevereUnlessTheBacklogClearlyShrinks(t *testing.T) {
 			Waiting: []fsm.WaitingRoute{
 				{Queue: "q", QueueWorkers: 1, Workers: 1, Free: fsm.WaitingTask{SinceMS: ago(time.Hour)}},
 			},
-			Timelines: []history.Timeline{{Key: history.Key{Queue: "q"}, Intervals: []history.Interval{
-				{EndMS: ago(59 * time.Minute), Point: history.Point{Backlog: c.before}},
-				{EndMS: now, Point: history.Point{Backlog: c.pending, Started: c.started}},
+			Timelines: []metrichistory.Timeline{{Key: metrichistory.Key{Queue: "q"}, Intervals: []metrichistory.Interval{
+				{EndMS: ago(59 * time.Minute), Point: metrichistory.Point{Backlog: c.before}},
+				{EndMS: now, Point: metrichistory.Point{Backlog: c.pending, Started: c.started}},
 			}}},
 		})
 		if all[0].Severe != c.severe {
@@ -211,9 +211,9 @@ func TestBackedUp_IsSevereUnlessTheBacklogClearlyShrinks(t *testing.T) {
 }
 
 func TestExpiring_AddsUpWithFailures(t *testing.T) {
-	in := history.Interval{StartMS: ago(time.Minute), EndMS: now}
-	in.Point = history.Point{Succeeded: 840, Failed: 80, Expired: 80}
-	all := find(Facts{Timelines: []history.Timeline{{Key: history.Key{Task: "t"}, Intervals: []history.Interval{in}}}})
+	in := metrichistory.Interval{StartMS: ago(time.Minute), EndMS: now}
+	in.Point = metrichistory.Point{Succeeded: 840, Failed: 80, Expired: 80}
+	all := find(Facts{Timelines: []metrichistory.Timeline{{Key: metrichistory.Key{Task: "t"}, Intervals: []metrichistory.Interval{in}}}})
 	if len(all) != 1 || !all[0].Severe {
 		t.Error(all)
 	}

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -82,7 +82,7 @@ func (f *Facts) queuesWithoutWorkers() []found {
 			return nil
 		}
 		// Throttled tasks give an autoscaler no reason to start a worker.
-		stalled := f.unserved(f.oldest(q.GetName(), freeTask), history.Key{Queue: q.GetName()}) &&
+		stalled := f.unserved(f.oldest(q.GetName(), freeTask), metrichistory.Key{Queue: q.GetName()}) &&
 			!f.ranLately(q.GetName())
 		return about(&apiv1.Problem{
 			Severe: stalled && !q.GetPaused(), Title: "Queue " + q.GetName() + " has no workers",
@@ -93,13 +93,13 @@ func (f *Facts) queuesWithoutWorkers() []found {
 }
 
 // unserved reports whether a task, or others before it, have lacked a worker for stalledAfter.
-func (f *Facts) unserved(t fsm.WaitingTask, k history.Key) bool {
+func (f *Facts) unserved(t fsm.WaitingTask, k metrichistory.Key) bool {
 	return f.lasts(t.SinceMS, stalledAfter) || (t.SinceMS != 0 && f.neverStarts(k))
 }
 
 // ranLately reports whether a queue had a worker within stalledAfter, however old its backlog is.
 func (f *Facts) ranLately(queue string) bool {
-	return slices.ContainsFunc(f.intervals(history.Key{Queue: queue}), func(in history.Interval) bool {
+	return slices.ContainsFunc(f.intervals(metrichistory.Key{Queue: queue}), func(in metrichistory.Interval) bool {
 		return in.Started+in.Succeeded > 0 && !f.lasts(in.EndMS, stalledAfter)
 	})
 }
@@ -120,7 +120,7 @@ func (f *Facts) tasksWithoutWorkers() (all []found) {
 		}
 		paused := func(q *apiv1.Queue) bool { return q.GetName() == r.Queue && q.GetPaused() }
 		all = append(all, found{about(&apiv1.Problem{
-			Severe: f.unserved(r.Free, history.Key{Task: r.Task}) && !slices.ContainsFunc(f.Queues, paused),
+			Severe: f.unserved(r.Free, metrichistory.Key{Task: r.Task}) && !slices.ContainsFunc(f.Queues, paused),
 			Title:  "No worker runs task " + name, Queue: r.Queue, Task: r.Task, SinceMs: t.SinceMS,
 			Evidence: fmt.Sprintf("%s waiting in queue %s, the oldest for %s.%s", count, r.Queue, f.age(t.SinceMS), partOf(t)),
 			Advice:   advice, Command: f.command("explain", t.Top.String()),

@@ -7,7 +7,6 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/fsm/schedules"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -84,7 +83,7 @@ func fullQuota(used, quota fsm.JobUsage) (p *apiv1.Problem, raised []string) {
 // rejectedSchedules finds the schedules whose latest run has created no job.
 func (f *Facts) rejectedSchedules() (all []found) {
 	for _, s := range f.Schedules {
-		if s.Set.GetPaused() || len(s.Recent) == 0 || s.Recent[0].Outcome != schedules.TickRefused {
+		if s.Set.GetPaused() || len(s.Recent) == 0 || s.Recent[0].Outcome != fsm.TickRefused {
 			continue
 		}
 		name := s.Set.GetName()

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -117,7 +117,7 @@ func (f *Facts) retriesAreSevere(r *fsm.RouteCensus) bool {
 func (f *Facts) outageHasEnded(r *fsm.RouteCensus) bool {
 	t := r.MostFailed
 	var failed, succeededDuring, succeededAfter uint64
-	for _, in := range f.intervals(history.Key{Task: r.Task}) {
+	for _, in := range f.intervals(metrichistory.Key{Task: r.Task}) {
 		switch {
 		case in.StartMS > t.LastMS:
 			succeededAfter += in.Succeeded
@@ -137,7 +137,7 @@ func (f *Facts) outageHasEnded(r *fsm.RouteCensus) bool {
 func (f *Facts) allBackOff(r *fsm.RouteCensus) bool {
 	failedMS := r.MostFailed.LastMS
 	succeededMS := f.Succeeded[r.Task] // exact, but lost in a restart
-	for _, in := range f.intervals(history.Key{Task: r.Task}) {
+	for _, in := range f.intervals(metrichistory.Key{Task: r.Task}) {
 		if in.Failed > 0 {
 			failedMS = max(failedMS, in.StartMS)
 		}

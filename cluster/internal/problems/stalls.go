@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -55,7 +55,7 @@ func (f *Facts) stuck(h fsm.Holdup) bool {
 // success. Rate-limited ones do not count as failures, so they can go on forever.
 func (f *Facts) startsInVain(task string) bool {
 	var latestMS int64
-	for _, in := range slices.Backward(f.intervals(history.Key{Task: task})) {
+	for _, in := range slices.Backward(f.intervals(metrichistory.Key{Task: task})) {
 		if in.Succeeded > 0 {
 			break
 		}
@@ -71,7 +71,7 @@ func (f *Facts) startsInVain(task string) bool {
 
 // neverStarts reports whether a queue or task has had a backlog again and again for stalledAfter,
 // and no start. Tasks that expire or are replaced never grow old enough to show that.
-func (f *Facts) neverStarts(k history.Key) bool {
+func (f *Facts) neverStarts(k metrichistory.Key) bool {
 	sinceMS := f.NowMS
 	for _, in := range slices.Backward(f.intervals(k)) {
 		if in.Started+in.Succeeded > 0 || sinceMS-in.EndMS >= stalledAfter.Milliseconds() {

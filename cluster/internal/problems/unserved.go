@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -50,7 +50,7 @@ func (f *Facts) laterWithoutWorkers() (all []found) {
 			continue
 		}
 		p := &apiv1.Problem{
-			Severe: f.neverStarts(history.Key{Task: r.Task}),
+			Severe: f.neverStarts(metrichistory.Key{Task: r.Task}),
 			Title:  "No worker runs task " + r.Task, Queue: r.Queue, Task: r.Task,
 			Advice: "Start a worker for it in that queue. If it was renamed, register it under both names.",
 		}

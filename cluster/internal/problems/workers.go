@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -92,7 +92,7 @@ func (f *Facts) slowAttempts() (all []found) {
 // ago, if the slow attempt is the only one left.
 func (f *Facts) usualMS(task string) (p99 int64, known bool) {
 	var latest int64
-	for _, in := range slices.Backward(f.intervals(history.Key{Task: task})) {
+	for _, in := range slices.Backward(f.intervals(metrichistory.Key{Task: task})) {
 		if in.Succeeded > 0 && latest-in.EndMS < usualOver.Milliseconds() {
 			latest, p99 = max(latest, in.EndMS), max(p99, int64(in.RunP99))
 		}

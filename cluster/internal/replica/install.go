@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/fsm"

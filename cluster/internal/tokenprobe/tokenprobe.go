@@ -11,7 +11,6 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/dag/subcode"
-	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -54,7 +53,7 @@ func Ask(ctx context.Context, client *http.Client, address, cluster string) Answ
 		return Exist
 	case err == nil:
 		return Absent
-	case subcode.Of(errorinfo.ErrorInfo(err)) == subcode.TokenRequired:
+	case subcode.Of(wire.ErrorInfo(err)) == subcode.TokenRequired:
 		return Exist
 	case !connect.IsWireError(err):
 		return Unknown

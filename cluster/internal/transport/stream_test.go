@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func listen(t *testing.T, clusterID string) *StreamLayer {
@@ -119,8 +119,8 @@ func TestStreamLayer_CloseEndsEveryConnection(t *testing.T) {
 // Raft must get only the bytes after a preamble of this cluster, or of a node without a cluster.
 func FuzzPreamble(f *testing.F) {
 	ours := strings.Repeat("ab", 16)
-	seeds := fuzz.FuzzSeeds(string(preamble(ours))+"a call", string(preamble(""))+"a call", string(preamble(strings.Repeat("ac", 16))), "GET / HTTP/1.1\r\n\r\n")
-	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, sent []byte) {
+	seeds := testrun.FuzzSeeds(string(preamble(ours))+"a call", string(preamble(""))+"a call", string(preamble(strings.Repeat("ac", 16))), "GET / HTTP/1.1\r\n\r\n")
+	testrun.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, sent []byte) {
 		idle, _ := net.Pipe()
 		defer idle.Close()
 		got, _ := io.ReadAll(&inboundConn{

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Conflict is a name for which workers have different graphs.

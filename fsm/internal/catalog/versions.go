@@ -7,8 +7,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // A pinned job runs only on the workers of its version, and would wait forever at a step that only

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/keywindow"
 	"github.com/fanfold/fanfold/fsm/internal/ordered"
-	"github.com/fanfold/fanfold/fsm/internal/window"
 )
 
 // IndexThreshold is the number of classes above which a queue gets a classIndex. Below it, visiting
@@ -41,13 +41,13 @@ const (
 // classEntry is the first lane of a class in one order.
 type classEntry struct {
 	tag  uint64
-	head window.Item
+	head keywindow.Item
 	c    *class // nil: the class has no such lane
 }
 
 func (x classEntry) less(y classEntry) bool {
 	// A task that moves to another class is in both until the index is brought up to date.
-	return cmp.Or(cmp.Compare(x.tag, y.tag), window.Compare(x.head, y.head), cmp.Compare(x.c.kind, y.c.kind)) < 0
+	return cmp.Or(cmp.Compare(x.tag, y.tag), keywindow.Compare(x.head, y.head), cmp.Compare(x.c.kind, y.c.kind)) < 0
 }
 
 // indexedClass is the state of one class in a classIndex.

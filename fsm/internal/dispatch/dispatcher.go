@@ -4,12 +4,12 @@ import (
 	"iter"
 
 	"github.com/fanfold/fanfold/fsm/internal/isolation"
+	"github.com/fanfold/fanfold/fsm/internal/keywindow"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/internal/ordered"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/store"
-	"github.com/fanfold/fanfold/fsm/internal/window"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Dispatcher decides which worker runs which task next. It owns the lanes, fairness, limits and
@@ -55,20 +55,20 @@ type Dispatcher struct {
 // Granter is everything that the dispatcher needs from jobs. worker.Granter implements it.
 type Granter interface {
 	// ReadLane returns up to n stored tasks of a lane that follow an item.
-	ReadLane(l *Lane, after window.Item, n int) []window.Item
+	ReadLane(l *Lane, after keywindow.Item, n int) []keywindow.Item
 	// ReadKept is ReadLane for the index of kept places.
-	ReadKept(l *Lane, after window.Item, n int) []window.Item
+	ReadKept(l *Lane, after keywindow.Item, n int) []keywindow.Item
 	// Grant leases the next task of a lane to a session. The task may instead go to another
 	// session, or back off; see TakeTurn and PlaceRetry.
-	Grant(from *Lane, head window.Item, g *SlotGroup)
+	Grant(from *Lane, head keywindow.Item, g *SlotGroup)
 	// GrantSome is like Grant, but may lease several items of a map at once.
-	GrantSome(q *Queue, from *Lane, head window.Item, g *SlotGroup)
+	GrantSome(q *Queue, from *Lane, head keywindow.Item, g *SlotGroup)
 	// AtGrantLimit reports whether further grants have to wait for the next entry.
 	AtGrantLimit() bool
 	// UpcomingFence returns the fencing token that the next grant will have.
 	UpcomingFence() record.Fence
 	// SuspectAt returns the trial that the suspect at the head of a lane waits for.
-	SuspectAt(from *Lane, head window.Item) isolation.Suspect
+	SuspectAt(from *Lane, head keywindow.Item) isolation.Suspect
 	// BeginChoice and EndChoice enclose the choice of a task, so that a panic in it is attributed
 	// to the queue.
 	BeginChoice(q *Queue)

@@ -1,6 +1,6 @@
 package dispatch
 
-import "github.com/fanfold/fanfold/fsm/record"
+import "github.com/fanfold/fanfold/fsm/internal/record"
 
 // MaxPartitions limits the fairness keys that have a waiting or leased task or a limiter, since all
 // are in memory. At the limit, submissions that need another are rejected; existing jobs still get

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/internal/isolation"
+	"github.com/fanfold/fanfold/fsm/internal/keywindow"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/window"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // A suspect is a task that may have crashed its worker (worker/crash_isolation.go). It waits in a
@@ -177,12 +177,12 @@ func (d *Dispatcher) wakeForTrials(at int64) { d.trialWakeMS = meta.Earliest(d.t
 
 // firstSuspect returns the task of a class that has waited longest. The lane is nil if the class is
 // empty.
-func (d *Dispatcher) firstSuspect(c *class) (from *Lane, head window.Item) {
+func (d *Dispatcher) firstSuspect(c *class) (from *Lane, head keywindow.Item) {
 	if i, ok := c.plain.first(d); ok {
 		from, head = c.plain, i
 	}
 	if c.keyed != nil {
-		if l, ok := c.byHead.Min(); ok && (from == nil || window.Less(l.head, head)) {
+		if l, ok := c.byHead.Min(); ok && (from == nil || keywindow.Less(l.head, head)) {
 			from, head = l, l.head
 		}
 	}
@@ -193,7 +193,7 @@ func (d *Dispatcher) firstSuspect(c *class) (from *Lane, head window.Item) {
 type nextTrial struct {
 	isolation.Suspect
 	lane     *Lane
-	head     window.Item
+	head     keywindow.Item
 	blocked  bool  // a limit holds it back
 	roomAtMS int64 // when a rate limit admits it
 }

@@ -3,7 +3,7 @@ package dispatch
 import (
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Kind is a task type: a task name in a namespace.

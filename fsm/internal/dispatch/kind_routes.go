@@ -3,7 +3,7 @@ package dispatch
 import (
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // maxRoutes is how many routes a kind remembers. There may be a queue for each tenant.

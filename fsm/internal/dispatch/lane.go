@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/fanfold/fanfold/fsm/internal/keywindow"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/ordered"
-	"github.com/fanfold/fanfold/fsm/internal/window"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 const (
@@ -45,14 +45,14 @@ type classKey struct {
 type Lane struct {
 	*class
 	part   *Partition // nil for the plain lane
-	window *window.Window
-	kept   *window.Window // those of its tasks that have kept a place, by place; nil until there is one
+	window *keywindow.Window
+	kept   *keywindow.Window // those of its tasks that have kept a place, by place; nil until there is one
 
 	// A keyed lane is in its class's trees while it has a task and is not parked. head and tag are
 	// its sort keys there.
 
 	inTrees bool
-	head    window.Item
+	head    keywindow.Item
 	tag     uint64
 	parked  *wakeup
 }
@@ -93,7 +93,7 @@ func (d *Dispatcher) ensureClass(q *Queue, kind uint32, prio uint8) *class {
 		return q.classes[i]
 	}
 	c := &class{queue: q.ID, kind: kind, priority: prio}
-	c.plain = &Lane{class: c, window: window.New(laneWindow)}
+	c.plain = &Lane{class: c, window: keywindow.New(laneWindow)}
 	q.classes = slices.Insert(q.classes, i, c)
 	if q.index != nil {
 		q.index.add(d, c)
@@ -120,19 +120,19 @@ func (c *class) ensureLane(p *Partition) *Lane {
 			if x.tag != y.tag {
 				return x.tag < y.tag
 			}
-			return window.Compare(x.head, y.head) < 0
+			return keywindow.Compare(x.head, y.head) < 0
 		})
-		c.byHead = ordered.New(16, func(x, y *Lane) bool { return window.Compare(x.head, y.head) < 0 })
+		c.byHead = ordered.New(16, func(x, y *Lane) bool { return keywindow.Compare(x.head, y.head) < 0 })
 	}
-	l = &Lane{class: c, part: p, window: window.New(laneWindowSmall)}
+	l = &Lane{class: c, part: p, window: keywindow.New(laneWindowSmall)}
 	c.keyed[p.ID] = l
 	p.lanes = append(p.lanes, l)
 	return l
 }
 
 // first returns the head of the lane.
-func (l *Lane) first(d *Dispatcher) (window.Item, bool) {
-	return l.window.First(func(after window.Item, n int) []window.Item { return d.granter.ReadLane(l, after, n) })
+func (l *Lane) first(d *Dispatcher) (keywindow.Item, bool) {
+	return l.window.First(func(after keywindow.Item, n int) []keywindow.Item { return d.granter.ReadLane(l, after, n) })
 }
 
 // PrepareEnqueue returns the lane for a task that becomes runnable, and counts the task for
@@ -146,7 +146,7 @@ func (d *Dispatcher) PrepareEnqueue(q *Queue, kind uint32, prio uint8, p *Partit
 
 // Enqueue adds a task whose key was stored to its lane.
 func (d *Dispatcher) Enqueue(l *Lane, seq uint64, ref record.TaskRef) {
-	l.window.Push(window.Item{Major: uint64(l.priority), Minor: seq, Ref: ref})
+	l.window.Push(keywindow.Item{Major: uint64(l.priority), Minor: seq, Ref: ref})
 	l.touch()
 	if l.part != nil {
 		d.reposition(l)
@@ -183,7 +183,7 @@ func (d *Dispatcher) DequeueDamaged(at LanePosition, ref record.TaskRef) {
 
 func (d *Dispatcher) removeFromWindow(at LanePosition, ref record.TaskRef) *Lane {
 	l := d.ensureClass(d.names.Queues[at.Queue], at.Kind, at.Priority).ensureLane(d.partitions[at.Part])
-	l.window.Remove(window.Item{Major: uint64(at.Priority), Minor: at.Seq, Ref: ref})
+	l.window.Remove(keywindow.Item{Major: uint64(at.Priority), Minor: at.Seq, Ref: ref})
 	l.touch()
 	if at.IsKept() {
 		d.removeKept(l, at.keptItem(ref))
@@ -225,7 +225,7 @@ func (d *Dispatcher) reposition(l *Lane) {
 	}
 }
 
-func (l *Lane) addToTrees(head window.Item) {
+func (l *Lane) addToTrees(head keywindow.Item) {
 	l.inTrees, l.head, l.tag = true, head, l.part.Tag
 	l.byTag.ReplaceOrInsert(l)
 	l.byHead.ReplaceOrInsert(l)

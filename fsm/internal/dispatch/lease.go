@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Lease is the right of a session to run one attempt of a task.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Limit restricts the grants of a namespace, a queue or a task kind, overall or for each fairness

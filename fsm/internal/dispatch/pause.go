@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // AllPartitions stands for the fairness key in an operator's pause, which applies to all of them.

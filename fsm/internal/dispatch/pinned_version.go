@@ -3,7 +3,7 @@ package dispatch
 import (
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // A worker may declare which version of its tasks it runs, and a job may be pinned to a version, so

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/internal/ordered"
-	"github.com/fanfold/fanfold/fsm/internal/pool"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
+	"github.com/fanfold/fanfold/fsm/internal/workerpool"
 )
 
 // Queue is a named task queue in a namespace. Every task belongs to exactly one.
@@ -36,19 +36,19 @@ type Queue struct {
 
 	// The remaining fields are not stored.
 
-	limits      []*Limit              // the limits of the queue and its namespace, by ID
-	classes     []*class              // by kind and priority, ascending
-	index       *classIndex           // nil while there are few classes
-	keptHeads   ordered.Set[keptHead] // of each lane with kept places; nil until there is one
-	partitions  map[string]*Partition // by fairness key; only those that have tasks
-	slotGroups  []*SlotGroup          // of open sessions, by session ID
-	pools       pool.List[*SlotGroup] // of the sessions with dedicated slots
-	sharedPools pool.List[*SlotGroup] // of the sessions with shared slots
-	marked      bool                  // it is in Dispatcher.marked
-	parked      []*wakeup             // its throttled lanes
-	wakeMS      int64                 // during match: when a throttled class can next be served; 0: none
-	wake        *wakeup               // the wakeup that match scheduled for wakeMS
-	grants      uint64                // leases granted since the machine was opened
+	limits      []*Limit                    // the limits of the queue and its namespace, by ID
+	classes     []*class                    // by kind and priority, ascending
+	index       *classIndex                 // nil while there are few classes
+	keptHeads   ordered.Set[keptHead]       // of each lane with kept places; nil until there is one
+	partitions  map[string]*Partition       // by fairness key; only those that have tasks
+	slotGroups  []*SlotGroup                // of open sessions, by session ID
+	pools       workerpool.List[*SlotGroup] // of the sessions with dedicated slots
+	sharedPools workerpool.List[*SlotGroup] // of the sessions with shared slots
+	marked      bool                        // it is in Dispatcher.marked
+	parked      []*wakeup                   // its throttled lanes
+	wakeMS      int64                       // during match: when a throttled class can next be served; 0: none
+	wake        *wakeup                     // the wakeup that match scheduled for wakeMS
+	grants      uint64                      // leases granted since the machine was opened
 }
 
 func (q *Queue) Encode() []byte {

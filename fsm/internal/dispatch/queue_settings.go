@@ -3,7 +3,7 @@ package dispatch
 import (
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // QueueSettings holds what an operator has configured for a queue, and the progress of its purge

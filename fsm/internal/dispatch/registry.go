@@ -1,6 +1,6 @@
 package dispatch
 
-import "github.com/fanfold/fanfold/fsm/record"
+import "github.com/fanfold/fanfold/fsm/internal/record"
 
 // Registry assigns IDs to queues, task kinds and pinned versions, and finds them by name and by ID.
 // Keys and records contain the IDs. The maps are keyed by namespace and name.

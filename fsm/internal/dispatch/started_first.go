@@ -3,9 +3,9 @@ package dispatch
 import (
 	"cmp"
 
+	"github.com/fanfold/fanfold/fsm/internal/keywindow"
 	"github.com/fanfold/fanfold/fsm/internal/ordered"
-	"github.com/fanfold/fanfold/fsm/internal/window"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Suppose that 1,000 jobs of two steps are waiting. In the order of arrival, the second step of the
@@ -44,9 +44,9 @@ func (p *LanePosition) IsKept() bool {
 	return p.Kept.Seq != 0 && p.Kind&laneTrial == 0 && p.Seq-p.Kept.Seq <= maxDistance
 }
 
-func (p *LanePosition) keptItem(ref record.TaskRef) window.Item {
+func (p *LanePosition) keptItem(ref record.TaskRef) keywindow.Item {
 	order := uint64(MaxPlaceLevel-p.Kept.Level)<<distanceBits | (p.Seq - p.Kept.Seq)
-	return window.Item{Major: p.Kept.Seq, Minor: order, Ref: ref}
+	return keywindow.Item{Major: p.Kept.Seq, Minor: order, Ref: ref}
 }
 
 // KeptPrefix returns the prefix of the lane's keys in the index of kept places.
@@ -62,17 +62,17 @@ func (p *LanePosition) KeptKey(ref record.TaskRef) []byte {
 }
 
 // AppendKeptItem completes a key that begins with a KeptPrefix.
-func AppendKeptItem(prefix []byte, i window.Item) []byte {
+func AppendKeptItem(prefix []byte, i keywindow.Item) []byte {
 	key := record.BigEndian.AppendUint64(prefix, i.Major)
 	key = record.BigEndian.AppendUint64(key, i.Minor)
 	return record.BigEndian.AppendUint64(key, i.Ref.Shard)
 }
 
 // ParseKeptItem decodes an entry of the index of kept places.
-func ParseKeptItem(key, value []byte) window.Item {
+func ParseKeptItem(key, value []byte) keywindow.Item {
 	ref, _ := record.ParseRef(value)
 	numbers := key[len(key)-3*8:]
-	return window.Item{Major: record.BigEndian.Uint64(numbers), Minor: record.BigEndian.Uint64(numbers[8:]), Ref: ref}
+	return keywindow.Item{Major: record.BigEndian.Uint64(numbers), Minor: record.BigEndian.Uint64(numbers[8:]), Ref: ref}
 }
 
 const keptPlaceBytes = 8 + 1
@@ -99,15 +99,15 @@ func KeptPlaceIn(value []byte) KeptPlace {
 type keptHead struct {
 	part     uint64
 	priority uint8
-	item     window.Item
+	item     keywindow.Item
 	lane     *Lane
 }
 
 func (x keptHead) less(y keptHead) bool {
-	return cmp.Or(cmp.Compare(x.part, y.part), cmp.Compare(x.priority, y.priority), window.Compare(x.item, y.item)) < 0
+	return cmp.Or(cmp.Compare(x.part, y.part), cmp.Compare(x.priority, y.priority), keywindow.Compare(x.item, y.item)) < 0
 }
 
-func (l *Lane) keptHead(i window.Item) keptHead {
+func (l *Lane) keptHead(i keywindow.Item) keptHead {
 	return keptHead{part: l.part.StoredID(), priority: l.priority, item: i, lane: l}
 }
 
@@ -116,18 +116,18 @@ func (d *Dispatcher) EnqueueKept(l *Lane, at *LanePosition, ref record.TaskRef) 
 	d.pushKept(l, at.keptItem(ref))
 }
 
-func (d *Dispatcher) pushKept(l *Lane, i window.Item) {
+func (d *Dispatcher) pushKept(l *Lane, i keywindow.Item) {
 	q := d.names.Queues[l.queue]
 	if q.keptHeads == nil {
 		q.keptHeads = ordered.New(16, keptHead.less)
 	}
 	if l.kept == nil {
-		l.kept = window.New(l.window.Max)
+		l.kept = keywindow.New(l.window.Max)
 	}
 	head, hasHead := l.kept.Items.Min()
 	l.kept.Push(i)
 	if hasHead {
-		if window.Less(head, i) {
+		if keywindow.Less(head, i) {
 			return
 		}
 		q.keptHeads.Delete(l.keptHead(head))
@@ -136,7 +136,7 @@ func (d *Dispatcher) pushKept(l *Lane, i window.Item) {
 }
 
 // removeKept takes a task whose KeptKey was deleted out of the index.
-func (d *Dispatcher) removeKept(l *Lane, i window.Item) {
+func (d *Dispatcher) removeKept(l *Lane, i keywindow.Item) {
 	if l.kept == nil { // the index is damaged
 		return
 	}
@@ -147,7 +147,7 @@ func (d *Dispatcher) removeKept(l *Lane, i window.Item) {
 	}
 	heads := d.names.Queues[l.queue].keptHeads
 	heads.Delete(l.keptHead(i))
-	read := func(after window.Item, n int) []window.Item { return d.granter.ReadKept(l, after, n) }
+	read := func(after keywindow.Item, n int) []keywindow.Item { return d.granter.ReadKept(l, after, n) }
 	if next, ok := l.kept.First(read); ok {
 		heads.ReplaceOrInsert(l.keptHead(next))
 	}
@@ -175,7 +175,7 @@ func (d *Dispatcher) loadKept(from storedState) {
 // preferStarted takes the result of choose, and returns the task to grant, with its lane and its
 // slots. That is the chosen task, unless the queue serves started jobs first and one is ahead of
 // it.
-func (d *Dispatcher) preferStarted(l *Lane, chosen window.Item, g *SlotGroup) (*Lane, window.Item, *SlotGroup) {
+func (d *Dispatcher) preferStarted(l *Lane, chosen keywindow.Item, g *SlotGroup) (*Lane, keywindow.Item, *SlotGroup) {
 	q := d.names.Queues[l.queue]
 	if !q.StartedFirst || q.keptHeads == nil || q.keptHeads.Len() == 0 {
 		return l, chosen, g
@@ -255,7 +255,7 @@ func (d *Dispatcher) firstKept(q *Queue, l *Lane, seq uint64, free []*SlotGroup)
 			return true
 		}
 		ownSeq := h.item.Major + h.item.Minor&maxDistance
-		head := window.Item{Major: uint64(h.priority), Minor: ownSeq, Ref: h.item.Ref}
+		head := keywindow.Item{Major: uint64(h.priority), Minor: ownSeq, Ref: h.item.Ref}
 		first = pick{lane: h.lane, head: head, slots: taker, rank: h.lane.rank(head, q.Ageing())}
 		return false
 	}

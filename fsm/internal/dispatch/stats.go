@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/keywindow"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
-	"github.com/fanfold/fanfold/fsm/internal/window"
 )
 
 // Throttle describes what is delaying the waiting tasks of one route and fairness key. Held is true
@@ -85,7 +85,7 @@ func (n *Registry) RestoreGrantCounts(counts []uint64) {
 // OldestSeq returns the lowest sequence number among the queue's waiting tasks, or 0 if there is
 // none. It considers only tasks in memory, and no parked lanes.
 func (q *Queue) OldestSeq() (seq uint64) {
-	older := func(i window.Item, ok bool) {
+	older := func(i keywindow.Item, ok bool) {
 		if ok && (seq == 0 || i.Minor < seq) {
 			seq = i.Minor
 		}
@@ -107,7 +107,7 @@ const maxParkedSeen = 1 << 15
 // OldestThrottledSeq returns the lowest sequence number among the queue's throttled tasks, or 0 if
 // there is none.
 func (d *Dispatcher) OldestThrottledSeq(q *Queue) (seq uint64) {
-	older := func(i window.Item, ok bool) {
+	older := func(i keywindow.Item, ok bool) {
 		if ok && (seq == 0 || i.Minor < seq) {
 			seq = i.Minor
 		}

@@ -1,6 +1,6 @@
 package dispatch
 
-import "github.com/fanfold/fanfold/fsm/record"
+import "github.com/fanfold/fanfold/fsm/internal/record"
 
 // Usage is updated whenever a job is created, ends or is deleted, so admission and retention never
 // have to scan jobs. A job counts in the queue of its first step. Its bytes are those of its input

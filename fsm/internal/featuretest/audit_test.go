@@ -5,11 +5,11 @@ import (
 	"testing"
 
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/fsm/audit"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/audit"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
 func pause(queue, who string) *fsmpb.Command {

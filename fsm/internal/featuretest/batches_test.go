@@ -5,12 +5,12 @@ import (
 	"testing"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/batches"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 func inBatch(batch string, c *fsmpb.Command) *fsmpb.Command {

@@ -13,8 +13,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/unique"
+	"github.com/fanfold/fanfold/fsm/internal/record"
+	"github.com/fanfold/fanfold/fsm/internal/unique"
 )
 
 // inheritance reads the manual's table: for each field, whether a child, a detached child, a

@@ -7,13 +7,13 @@ import (
 	"testing"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/deadletter"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/view"
+	"github.com/fanfold/fanfold/fsm/internal/view"
 )
 
 // wantRefused checks that a retry and its dry run are rejected alike, with a message that names a
@@ -43,7 +43,7 @@ func (d *driver) wantRedrive(done, refused uint64) {
 	v := d.M.View()
 	defer v.Close()
 	all, err := v.Redrives("default")
-	if err != nil || all[0].State != dead.RedriveDone || all[0].Done != done || all[0].Refused != refused {
+	if err != nil || all[0].State != deadletter.RedriveDone || all[0].Done != done || all[0].Refused != refused {
 		d.T.Fatalf("redrives %+v, %v; want %d done and %d refused", all, err, done, refused)
 	}
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	jobs "github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/tasklog"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/tasklog"
-	"github.com/fanfold/fanfold/fsm/view"
+	"github.com/fanfold/fanfold/fsm/internal/view"
 )
 
 // loop runs the task "do" on its previous result, until that is 0.

@@ -6,10 +6,10 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // run completes granted tasks until none is left, and fails the one named by dies. It returns the

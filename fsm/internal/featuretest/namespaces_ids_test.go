@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/logentry"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Up to version 4 these namespaces share an ID, and keep it after the upgrade.
@@ -57,9 +57,9 @@ func TestDelete_AStuckDeletionResumesWithTheUpgrade(t *testing.T) {
 	h.Apply(remove("old"))
 	h.M.Opts.CheckInvariants = false
 	timer := record.KeyTimer(h.Now+1, record.TimerDeleteNamespace, record.TaskRef{Shard: h.Index})
-	data, err := entry.EncodeEntry(h.Now, nil)
+	data, err := logentry.EncodeEntry(h.Now, nil)
 	if err == nil {
-		data, err = entry.WithoutTimer(data, hex.EncodeToString(timer))
+		data, err = logentry.WithoutTimer(data, hex.EncodeToString(timer))
 	}
 	h.Index++
 	if err == nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
-	"github.com/fanfold/fanfold/fsm/queues"
+	"github.com/fanfold/fanfold/fsm/internal/queues"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 

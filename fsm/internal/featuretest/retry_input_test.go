@@ -8,14 +8,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/dag/inputkey"
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 func retryWith(id record.JobID, input string) *fsmpb.Command {
@@ -258,7 +258,7 @@ func TestRetryInput_TakesTheUniqueKeyOfTheNewInput(t *testing.T) {
 	s := newUndoScenario(t, meta.Version)
 	submit := func(name, input string) *fsmpb.Command {
 		doc := []byte(input)
-		key := &fsmpb.Unique{Derived: true, Key: inputkey.InputKeyOfBytes(doc), ByValue: inputkey.InputKeyOfValue(doc)}
+		key := &fsmpb.Unique{Derived: true, Key: portable.InputKeyOfBytes(doc), ByValue: portable.InputKeyOfValue(doc)}
 		return fsmtest.Unique(fsmtest.Submit(name, fsmtest.Build(t, "w", payout), input), key)
 	}
 	s.dies, s.hangs = nameSet("pay(1)"), nameSet("pay(2)", "pay'(3)")

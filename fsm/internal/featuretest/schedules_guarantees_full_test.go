@@ -11,7 +11,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/schedules"
+	"github.com/fanfold/fanfold/fsm/internal/schedules"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 

@@ -8,11 +8,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/fanfold/fanfold/cluster/zones"
+	"github.com/fanfold/fanfold/cluster/tzdata"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/schedules"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/schedules"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
@@ -77,7 +77,7 @@ func (m *tickModel) make(at int64) {
 // A daily schedule in Berlin crosses both daylight saving changes, using the rules from its
 // command. The runs are the same after a restart and in a replay.
 func TestSchedule_TimeZonesAreInTheState(t *testing.T) {
-	rules, err := zones.Load("Europe/Berlin")
+	rules, err := tzdata.Load("Europe/Berlin")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,10 +13,10 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // signalScenario is a machine with one worker, whose tasks the test completes in the order of dispatch.

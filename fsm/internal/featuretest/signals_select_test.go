@@ -6,11 +6,11 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // selectLoop handles one "add" or "remove" per run, and continues while its last task returns true.

@@ -7,9 +7,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 func chargeGraph(t *testing.T, o dag.Options) *dag.Graph {

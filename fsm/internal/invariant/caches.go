@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Cached checks that a record in memory encodes to its stored bytes. Code that changes a record must

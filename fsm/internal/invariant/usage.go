@@ -3,7 +3,7 @@ package invariant
 import (
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // checkUsage checks a job's size, adds the job to the expected usage of its first step's queue,

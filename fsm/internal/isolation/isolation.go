@@ -15,7 +15,7 @@
 // convicts nobody: the last suspect repeats its trial on a host that stays closed.
 package isolation
 
-import "github.com/fanfold/fanfold/fsm/record"
+import "github.com/fanfold/fanfold/fsm/internal/record"
 
 const (
 	// A host opens after it has been reserved for closedRounds rounds and for closedMS. A round is a

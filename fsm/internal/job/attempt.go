@@ -2,7 +2,7 @@ package job
 
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // AttemptEnd is the reason why an attempt ended. The numbers are on disk: append only.

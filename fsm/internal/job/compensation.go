@@ -7,11 +7,11 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A job's effects are compensated by a separate job, which package undo creates. The kernel keeps
+// A job's effects are compensated by a separate job, which package compensation creates. The kernel keeps
 // only what it needs to run the steps again: whether they were compensated, and how often.
 
 // CompensationState is the progress of a job's compensation. The numbers are on disk: append only.

@@ -1,7 +1,7 @@
 package job
 
 import (
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // RunInfo describes the current run of a job that has continued as new.

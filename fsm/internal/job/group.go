@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Group is the state of a map or fold step. Its tasks, called shards, are created one by one at a

@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Most jobs are one small task. Separate keys for the input and the result would be two of the ten

@@ -1,6 +1,6 @@
 package job
 
-import "github.com/fanfold/fanfold/fsm/record"
+import "github.com/fanfold/fanfold/fsm/internal/record"
 
 // blockSteps is how many steps share one record. A job of up to 32 steps is a single record, which
 // is overwritten as the job progresses. A larger job rewrites only the block of the step that

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // EntryKind says what a journal entry records. The numbers are stored: append only.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // ReadJournal returns the header of a step's journal. It is zero if nothing was ever written.

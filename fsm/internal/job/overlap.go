@@ -3,7 +3,7 @@ package job
 import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Exclusive reports whether other work must wait until the tasks of a step have stopped: the next

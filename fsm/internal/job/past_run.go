@@ -1,6 +1,6 @@
 package job
 
-import "github.com/fanfold/fanfold/fsm/record"
+import "github.com/fanfold/fanfold/fsm/internal/record"
 
 // Continue-as-new deletes the records of a run, and keeps a summary of its attempts instead.
 const (

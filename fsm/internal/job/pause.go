@@ -3,7 +3,7 @@ package job
 import (
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Pausing a job only keeps its tasks out of their lanes. Running attempts finish, tasks that come

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Place lets a step go ahead of newer jobs in the queues that serve started jobs first. The step

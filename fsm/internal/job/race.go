@@ -2,7 +2,7 @@ package job
 
 import (
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // A race (dag.StepSome) finishes as soon as enough of its values have arrived. Steps that nothing

@@ -6,8 +6,8 @@ import (
 	"iter"
 
 	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/store"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Reader reads single keys. A returned value stays valid, and must not be modified.

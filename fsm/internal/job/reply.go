@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // MaxReplies limits the replies of one report. Together they may have MaxInline bytes.

@@ -4,7 +4,7 @@ import (
 	"io"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Elements opens the results of a map, in item order.

@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Source resolves a job's expressions to its stored input and results. dag.List and dag.Render read

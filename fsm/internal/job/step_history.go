@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // StepHistory records what has happened to a step, across retries. The step's state alone is not

@@ -1,6 +1,6 @@
 package job
 
-import "github.com/fanfold/fanfold/fsm/record"
+import "github.com/fanfold/fanfold/fsm/internal/record"
 
 // StreamHeader accounts for the events of all output streams of a job; see package stream.
 type StreamHeader struct {

@@ -3,7 +3,7 @@ package job
 import (
 	"fmt"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Task is the state of one task. The task of a plain step is stored with its Step, in a block of the

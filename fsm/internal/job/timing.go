@@ -3,7 +3,7 @@ package job
 import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Waits reports whether the job is waiting for its start time.

@@ -4,11 +4,11 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/compensation"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/undo"
 )
 
 // Suppose that a function races a charge against a timer, and the timer wins. While the function
@@ -45,7 +45,7 @@ func (f function) compensateCall(n uint64) {
 	h.Running = slices.Insert(h.Running, at, n)
 	f.put(n, e)
 	f.save(h)
-	undo.RevertCall(f.t, child)
+	compensation.RevertCall(f.t, child)
 	f.finishCompensated(n, e, child)
 }
 

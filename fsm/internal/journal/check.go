@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // CheckJob compares the journals of a job with their headers, and checks that a suspended function

@@ -69,7 +69,7 @@
 // replays the function up to the call, and writes in order to wait for it. That write retries the
 // same child job.
 //
-// A function registers a compensation by appending an entry for it. Package undo reads those
+// A function registers a compensation by appending an entry for it. Package compensation reads those
 // entries when the job fails or is canceled.
 //
 // # Rules for changes

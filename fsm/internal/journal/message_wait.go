@@ -13,9 +13,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // A message that meets a quota or a full inbox is tried again later, without a slot and without

@@ -9,10 +9,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
+	"github.com/fanfold/fanfold/fsm/internal/signals"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/signals"
 )
 
 // The cluster does not know which code a worker has, so it finds out by offering it the function.

@@ -7,9 +7,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
 func TestWrite_AnUpgradeLiftsTheLimitOnCompensations(t *testing.T) {

@@ -3,11 +3,11 @@ package journal
 import (
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/children"
+	"github.com/fanfold/fanfold/fsm/internal/children"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // A call that a quota does not allow is queued in its entry. The function continues, so that it can

@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 var askedLabel = regexp.MustCompile(`--no-effect (?:'([^']*)'|(\S+))`)

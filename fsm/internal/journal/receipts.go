@@ -4,8 +4,8 @@ import (
 	"bytes"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // A rewind cannot take back a message. Its idempotency key does not suffice to send it only once:

@@ -4,16 +4,16 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/compensation"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/stream"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/undo"
 )
 
 // rewind carries out a manage.Rewind. The answer names the job that runs first.
@@ -100,7 +100,7 @@ func (f function) rewindUnfinished(h *job.Journal, cut manage.Cut) {
 	stream.Rewound(f.t, f.j, f.ref.Step)
 	f.restart()
 	for _, child := range removed {
-		undo.DiscardCall(f.t, child)
+		compensation.DiscardCall(f.t, child)
 	}
 	f.resumeCalls(reopened)
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/signals"
+	"github.com/fanfold/fanfold/fsm/internal/signals"
 )
 
 // A grant can bring buffered signals along (job.Journal.SignalWindow), so that a function handles many

@@ -8,10 +8,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
+	"github.com/fanfold/fanfold/fsm/internal/signals"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/signals"
 )
 
 // Timers and signals finish only while the function waits for them. A signal that loses a race

@@ -4,9 +4,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/uncertain"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // DescribeAttempt returns the number, worker and times of the attempt under lease l, which ends

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // journalReader finds the effects in the journal of one function.

@@ -3,13 +3,13 @@ package manage
 import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// keepEffects marks a job that is about to be canceled without compensation; see package undo.
+// keepEffects marks a job that is about to be canceled without compensation; see package compensation.
 //
 // Refusals: CONFLICT (the job is part of another, or a compensation has begun).
 func keepEffects(t *txn.Tx, j *job.Job) *refusal.Refusal {

@@ -5,10 +5,10 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Only its parent shows that a failed child must not run again, because it was replaced or its

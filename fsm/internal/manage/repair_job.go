@@ -5,11 +5,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // A repair is a retry that corrects an input, or that has an operator's word on a step's effect. It

@@ -6,10 +6,10 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/uncertain"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // This file decides about a retry with an input before meta.VersionRepair. What it accepts must not

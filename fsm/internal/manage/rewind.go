@@ -8,8 +8,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Rewind is the plan for a retry from a journal entry. Package journal carries it out, and the dry

@@ -8,7 +8,7 @@ package meta
 
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // GroupShard is the shard number of a queue entry that represents a whole map or fold instead of

@@ -3,7 +3,7 @@ package meta
 import (
 	"fmt"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Cluster versions. Old and new binaries apply the same log and must reach the same state, so the

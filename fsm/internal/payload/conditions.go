@@ -3,8 +3,8 @@ package payload
 import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // ConditionHolds evaluates a condition of a step. If FreezeDecisions has stored the value that the

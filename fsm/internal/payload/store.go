@@ -7,9 +7,9 @@ import (
 	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // SetInput stores a job's input, in the job's own record if job.Job.CanInline allows it.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"github.com/fanfold/fanfold/fsm/internal/reclaim"
+	"github.com/fanfold/fanfold/fsm/internal/diskreclaim"
 )
 
 // maxSublevels is the depth of level 0 at which commits wait for compactions.
@@ -31,7 +31,7 @@ func (b *backpressure) levelsChanged() {
 }
 
 func (b *backpressure) compactionEnded(err error) {
-	aborted := errors.Is(err, reclaim.ErrNoRoom)
+	aborted := errors.Is(err, diskreclaim.ErrNoRoom)
 	if before, notify := b.noRoom.Swap(aborted), b.onStuck.Load(); before && aborted && notify != nil {
 		(*notify)()
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/fsm/internal/reclaim"
+	"github.com/fanfold/fanfold/fsm/internal/diskreclaim"
 )
 
 // compactionDisk controls the compactions of a store.
@@ -113,10 +113,10 @@ func TestBackpressure_DeletionsFreeADiskThatIsTooFullToCompact(t *testing.T) {
 			}
 			return s.Reclaim(t.Context(), Pressure{Index: uint64(to), Urgent: true}, func() {})
 		}
-		if err := purge(0, maxSublevels); !errors.Is(err, reclaim.ErrNoRoom) {
+		if err := purge(0, maxSublevels); !errors.Is(err, diskreclaim.ErrNoRoom) {
 			t.Errorf("a purge that leaves too much to rewrite: %v", err)
 		}
-		if err := purge(maxSublevels, maxSublevels+6); err != nil && !errors.Is(err, reclaim.ErrNoRoom) {
+		if err := purge(maxSublevels, maxSublevels+6); err != nil && !errors.Is(err, diskreclaim.ErrNoRoom) {
 			t.Error(err)
 		}
 		time.Sleep(time.Minute)

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/fsm/internal/ordered"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Buffer holds writes until Commit. The zero value is an empty buffer.

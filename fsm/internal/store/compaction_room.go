@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/fsm/internal/reclaim"
+	"github.com/fanfold/fanfold/fsm/internal/diskreclaim"
 )
 
 const (
@@ -41,7 +41,7 @@ func (c *compactionRoom) use(fs vfs.FS, name string, n int) error {
 		return nil
 	}
 	c.aborted.Store(true)
-	return reclaim.ErrNoRoom
+	return diskreclaim.ErrNoRoom
 }
 
 // memtableSize is 64 MiB, or less on a disk under 4 GiB: up to three memtables hold accepted data

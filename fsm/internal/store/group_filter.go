@@ -3,7 +3,7 @@ package store
 import (
 	"bytes"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // groupBytes is the length of the prefix that the keys of a group share: a tag and an ID.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 func TestBetween_FindsWhatALinearSearchFinds(t *testing.T) {

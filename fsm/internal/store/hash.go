@@ -10,7 +10,7 @@ import (
 	"hash"
 	"sync"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Hash returns the SHA-256 of all keys and values in key order. It leaves out Raft's configuration,

@@ -8,8 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/fanfold/fanfold/fsm/internal/reclaim"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/diskreclaim"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // The exit codes of a node whose store cannot continue.
@@ -110,7 +110,7 @@ func eventListener(p *pacer, b *backpressure, l eventLog) *pebble.EventListener 
 		// Pebble retries a failed flush forever, and writes eventually stall (its issues 6139 and
 		// 270). The Raft log has everything, so it is safe to exit and replay.
 		BackgroundError: func(err error) {
-			if !errors.Is(err, ErrClosed) && !errors.Is(err, reclaim.ErrNoRoom) {
+			if !errors.Is(err, ErrClosed) && !errors.Is(err, diskreclaim.ErrNoRoom) {
 				l.fail(ExitFailure, err.Error(), err)
 			}
 		},

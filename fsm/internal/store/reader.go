@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Reader reads committed keys, either the latest or those of a snapshot. It reports errors by a
@@ -51,7 +51,7 @@ func (p pebbleSource) iterate(low, high []byte) (Iterator, error) {
 type snapshotSource struct {
 	pebbleSource
 	store    *Store
-	version  uint64          // see package sparse
+	version  uint64          // see package sparsekeys
 	caller   context.Context // nil: scans run to their end
 	keysRead atomic.Uint64
 }

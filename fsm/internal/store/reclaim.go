@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/fanfold/fanfold/fsm/internal/reclaim"
+	"github.com/fanfold/fanfold/fsm/internal/diskreclaim"
 )
 
 const (
@@ -84,7 +84,7 @@ func (s *Store) Reclaim(ctx context.Context, p Pressure, commit func()) error {
 	defer context.AfterFunc(s.open, cancel)()
 
 	began := s.uptime()
-	ranges, err := reclaim.Plan(ctx, pebbleOf(s), policy)
+	ranges, err := diskreclaim.Plan(ctx, pebbleOf(s), policy)
 	r.resumeAt = s.uptime() + min(samplingPause*(s.uptime()-began), longestSamplingPause)
 	if err == nil {
 		err = s.compact(ctx, ranges)
@@ -103,21 +103,21 @@ func (s *Store) Reclaim(ctx context.Context, p Pressure, commit func()) error {
 // compact compacts the ranges, but gives up when compactions keep being aborted. Pebble retries an
 // aborted automatic compaction before it runs a requested one. That retry has enough disk space
 // only after newer deletions have been flushed to level 0, which the next pass does.
-func (s *Store) compact(ctx context.Context, ranges []reclaim.Range) error {
+func (s *Store) compact(ctx context.Context, ranges []diskreclaim.Range) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	giveUp := func() { cancel(reclaim.ErrNoRoom) }
+	giveUp := func() { cancel(diskreclaim.ErrNoRoom) }
 	s.backpressure.onStuck.Store(&giveUp)
 	defer s.backpressure.onStuck.Store(nil)
-	err := reclaim.Compact(ctx, pebbleOf(s), ranges)
+	err := diskreclaim.Compact(ctx, pebbleOf(s), ranges)
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	return err
 }
 
-func (r *reclaimer) policy(written, free uint64, urgent bool) reclaim.Policy {
-	p := reclaim.Policy{MinGarbage: idleGarbage, MaxLive: normalLive, MaxRewrite: min(rewriteBytes, free/4)}
+func (r *reclaimer) policy(written, free uint64, urgent bool) diskreclaim.Policy {
+	p := diskreclaim.Policy{MinGarbage: idleGarbage, MaxLive: normalLive, MaxRewrite: min(rewriteBytes, free/4)}
 	if written-r.written >= busyWrites {
 		p.MinGarbage = busyGarbage
 	}

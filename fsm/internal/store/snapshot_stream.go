@@ -9,7 +9,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // A snapshot stream is a header, blocks of sorted keys, and a trailer. Each block has a CRC-32C,

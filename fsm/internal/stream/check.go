@@ -4,7 +4,7 @@ import (
 	"maps"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // CheckJob compares a job's events with its header and with the heads of its tasks' lists. It also

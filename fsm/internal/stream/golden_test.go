@@ -3,9 +3,9 @@ package stream
 import (
 	"testing"
 
-	"github.com/fanfold/fanfold/fsm/golden"
+	"github.com/fanfold/fanfold/fsm/internal/golden"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 func TestGolden_Records(t *testing.T) {

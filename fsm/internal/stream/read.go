@@ -8,8 +8,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // pageBytes is the size of the examined events after which a page ends.

@@ -10,7 +10,7 @@
 package stream
 
 import (
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // The limits are part of an entry's effect.

@@ -7,9 +7,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // An idempotency key makes a repeated submission return the original job, even if it comes from

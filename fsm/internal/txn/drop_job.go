@@ -2,7 +2,7 @@ package txn
 
 import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // One range tombstone deletes a job of any size. But it forces a commit, after which the next read

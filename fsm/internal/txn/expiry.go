@@ -1,8 +1,8 @@
 package txn
 
 import (
-	"github.com/fanfold/fanfold/fsm/internal/window"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/keywindow"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // In a steady state, one job expires for each that arrives. This file makes that cheap, and changes
@@ -43,9 +43,9 @@ func (t *Tx) firstUrgent(first int64) int64 {
 // UpcomingPurges returns the retention timers of about the next second, if the due timer x is one
 // whose job has to be read from the store. It returns no timer twice, because jobs that cannot be
 // preloaded would otherwise be read again for each timer.
-func (t *Tx) UpcomingPurges(x Timer) (items []window.Item) {
+func (t *Tx) UpcomingPurges(x Timer) (items []keywindow.Item) {
 	timers := &t.Env.timers
-	if x.Kind != record.TimerPurgeJob || !window.Less(timers.preloaded, x.item()) || t.Env.Jobs[x.Ref.Job] != nil {
+	if x.Kind != record.TimerPurgeJob || !keywindow.Less(timers.preloaded, x.item()) || t.Env.Jobs[x.Ref.Job] != nil {
 		return nil
 	}
 	n := 0

@@ -4,8 +4,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Hooks is how the kernel calls the features built on it, which it cannot import: to run commands

@@ -3,7 +3,7 @@ package txn
 import (
 	"fmt"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Action is what the state machine did about an internal error. The numbers are on disk: append

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // A lookup in Pebble costs several microseconds, which is a large part of a short job. Two kinds of

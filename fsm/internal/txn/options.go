@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/store"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Options configure a kernel.Machine. The zero value of each field means its default.

@@ -3,7 +3,7 @@ package txn
 import (
 	"bytes"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // A durable function reads the same few records for each of its calls: its journal's header, its

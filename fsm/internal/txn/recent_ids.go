@@ -3,7 +3,7 @@ package txn
 import (
 	"bytes"
 
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // maxRecentIDs limits the IDs in recentJobIDs. That is 0.4 MB, or half a second of submissions at

@@ -7,8 +7,8 @@ import (
 	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Result is the outcome of applying one log entry: an answer to each command, and the events that

@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // Tx is a transaction: the state between two commits, which may span several log entries. Reads see
@@ -55,7 +55,7 @@ type Tx struct {
 // LogEntry is one committed entry of the replicated log.
 type LogEntry struct {
 	Index, Term uint64
-	Data        []byte // encoded by entry.EncodeEntry
+	Data        []byte // encoded by logentry.EncodeEntry
 }
 
 // Since reports whether the cluster is at version v or later.

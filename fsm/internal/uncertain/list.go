@@ -3,7 +3,7 @@ package uncertain
 import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // maxListed limits the notes that are read for the list of a job's own tasks.

@@ -12,8 +12,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // When a worker dies, any task that it held is a suspect. Counting a crash against all of them

@@ -4,8 +4,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // functionPollMS is how often a function that may not be granted yet tries again.

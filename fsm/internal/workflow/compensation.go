@@ -8,9 +8,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/uncertain"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // MarkCompensated marks a step as compensated, or a finally step as run by the compensation job.

@@ -8,9 +8,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/uncertain"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Continue-as-new (dag.Graph.Again) restarts a job with a new input when all of its steps are done.

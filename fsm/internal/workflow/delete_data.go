@@ -8,8 +8,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // maxStepsDeletedByKey is the most steps that a job can have for its data to be deleted key by key.

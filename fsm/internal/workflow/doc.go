@@ -13,7 +13,7 @@
 //     step that only runs after a skipped step, and does not use its result, is not skipped.
 //   - To activate a step is to begin its work. A task is enqueued for a worker. A step that waits
 //     for a signal or for child jobs becomes WAITING, and is left to a feature (wait.go). A feature
-//     is a package such as fsm/signals or fsm/children, which this package reaches only through
+//     is a package such as fsm/internal/signals or fsm/internal/children, which this package reaches only through
 //     txn's hooks.
 //   - A map or fold is activated as a group, which stands for all of its tasks and creates them one
 //     by one (map_fold.go). Such a task is a shard: an item of a map, or a node of a fold's tree. A
@@ -23,7 +23,7 @@
 //     all done. The steps that it no longer needs are its losers, and are canceled unless the race
 //     has the option LetRun (race.go).
 //   - The compensation of a job is another job, which undoes its effects after it has failed or was
-//     canceled. Package undo creates it, and compensation.go says what it has to include.
+//     canceled. Package compensation creates it, and compensation.go says what it has to include.
 //   - A finally step starts after all other steps are done. If the job fails or is canceled before
 //     that, the job's compensation runs the step, provided that its inputs exist.
 //   - A run is one pass through the graph; a job that continues as new has several. A round is a

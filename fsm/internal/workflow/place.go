@@ -5,8 +5,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // This file passes places (lease/place.go) between the steps and the jobs of a family.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/plainjson"
+	"github.com/fanfold/fanfold/dag/wording"
 )
 
 // Kind is a kind of fault.
@@ -204,7 +204,7 @@ func unknown(name string, known []string) error {
 	if name == "all" {
 		return errors.New("leave out --nemesis to inject all faults")
 	}
-	if nearest := plainjson.Nearest(name, known); nearest != "" {
+	if nearest := wording.Nearest(name, known); nearest != "" {
 		return fmt.Errorf("unknown nemesis %q: did you mean %s?", name, nearest)
 	}
 	return fmt.Errorf("unknown nemesis %q: use %s or %s", name, strings.Join(known, ", "), None)

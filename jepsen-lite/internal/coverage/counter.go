@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/jepsen-lite/ledger"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/committedlog"
 )
 
 var (
@@ -23,7 +23,7 @@ var nondeterminism = []string{"fanfold.JournalMismatch", "fanfold.InvalidFunctio
 type counter struct {
 	Table
 	aimed Aimed
-	entry *ledger.Entry
+	entry *committedlog.Entry
 
 	rows     map[string][]*Row // by task; the first is its own
 	graphs   map[string]bool
@@ -106,7 +106,7 @@ type attempt struct {
 	drained  bool // it has reported a step since its drain
 }
 
-func (c *counter) read(e *ledger.Entry) {
+func (c *counter) read(e *committedlog.Entry) {
 	if e.Result == nil {
 		return
 	}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
-	"github.com/fanfold/fanfold/jepsen-lite/ledger"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/committedlog"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/diagnosis"
 )
 
 const (
@@ -73,8 +73,8 @@ type Expiry struct {
 
 // Table is the coverage of a run.
 type Table struct {
-	Rows     []*Row        // by task; its steps follow it in the order of their first run
-	Events   []story.Event // what happened to each job
+	Rows     []*Row            // by task; its steps follow it in the order of their first run
+	Events   []diagnosis.Event // what happened to each job
 	Holds    []Hold
 	Departed []string // functions that do not hold their jobs, and have departed from a journal
 	// The last run of a step in a job of a schedule, and in any other job; zero if there was none.
@@ -85,7 +85,7 @@ type Table struct {
 }
 
 // Count reads a log.
-func Count(entries []ledger.Entry, aimed Aimed) *Table {
+func Count(entries []committedlog.Entry, aimed Aimed) *Table {
 	c := newCounter(aimed)
 	for i := range entries {
 		c.read(&entries[i])

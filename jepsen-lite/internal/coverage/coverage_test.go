@@ -10,8 +10,8 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
-	"github.com/fanfold/fanfold/jepsen-lite/ledger"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/committedlog"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/diagnosis"
 )
 
 var (
@@ -20,11 +20,11 @@ var (
 )
 
 // script writes the log of one job of the function f.
-type script []ledger.Entry
+type script []committedlog.Entry
 
 func (s *script) add(c *fsmpb.Command, a fsm.Answer) {
 	result := &fsm.Result{Answers: []fsm.Answer{a}}
-	*s = append(*s, ledger.Entry{Index: uint64(len(*s) + 1), Commands: []*fsmpb.Command{c}, Result: result})
+	*s = append(*s, committedlog.Entry{Index: uint64(len(*s) + 1), Commands: []*fsmpb.Command{c}, Result: result})
 }
 
 // open gives all workers the same name.
@@ -35,7 +35,7 @@ func (s *script) open(session uint64) {
 
 func (s *script) grant(session uint64) fsm.Fence {
 	g := fsm.Grant{Session: session, Fence: fsm.Fence{Index: uint64(len(*s))}, Kind: "f", MayOverlap: true}
-	*s = append(*s, ledger.Entry{Result: &fsm.Result{Grants: []fsm.Grant{g}}})
+	*s = append(*s, committedlog.Entry{Result: &fsm.Result{Grants: []fsm.Grant{g}}})
 	return g.Fence
 }
 
@@ -133,26 +133,26 @@ func TestCount_TellsWhichFaultHitWhichStep(t *testing.T) {
 		return []Kill{{Fence: first, Sequence: sequence, Sessions: []uint64{1}, At: time.Now()}}
 	}
 	for _, test := range []struct {
-		want        story.Kind
+		want        diagnosis.Kind
 		cut         func(*script, fsm.Fence)
 		reportsLate bool
 		aimed       Aimed
 		killed      int
 	}{
-		{want: story.Repeat, cut: release, reportsLate: true},
-		{want: story.Released, cut: release},
+		{want: diagnosis.Repeat, cut: release, reportsLate: true},
+		{want: diagnosis.Released, cut: release},
 		{
-			want: story.LateStall, cut: release, reportsLate: true,
-			aimed: Aimed{Evictions: map[fsm.Fence]story.Kind{first: story.LateStall}},
+			want: diagnosis.LateStall, cut: release, reportsLate: true,
+			aimed: Aimed{Evictions: map[fsm.Fence]diagnosis.Kind{first: diagnosis.LateStall}},
 		},
-		{want: story.Lost, cut: lose},
-		{want: story.Frozen, cut: lose, reportsLate: true},
-		{want: story.Kill, cut: lose, aimed: Aimed{Kills: killAt(1)}, killed: 1},
-		{want: story.Kill, cut: release, killed: 1, aimed: Aimed{
-			Kills: killAt(1), Evictions: map[fsm.Fence]story.Kind{first: story.Kill},
+		{want: diagnosis.Lost, cut: lose},
+		{want: diagnosis.Frozen, cut: lose, reportsLate: true},
+		{want: diagnosis.Kill, cut: lose, aimed: Aimed{Kills: killAt(1)}, killed: 1},
+		{want: diagnosis.Kill, cut: release, killed: 1, aimed: Aimed{
+			Kills: killAt(1), Evictions: map[fsm.Fence]diagnosis.Kind{first: diagnosis.Kill},
 		}},
 		// This kill was meant for step a, whose result arrived first.
-		{want: story.Kill, cut: lose, aimed: Aimed{Kills: killAt(0)}},
+		{want: diagnosis.Kill, cut: lose, aimed: Aimed{Kills: killAt(0)}},
 	} {
 		s := new(script)
 		s.open(1)
@@ -164,9 +164,9 @@ func TestCount_TellsWhichFaultHitWhichStep(t *testing.T) {
 			s.step(first, 2, "b", stale)
 		}
 		table := s.countWith(test.aimed)
-		want := []story.Event{
+		want := []diagnosis.Event{
 			{Kind: test.want, Task: "f", Step: "b", Function: true, Again: true},
-			{Kind: story.Move, Task: "f", Step: "b", Function: true},
+			{Kind: diagnosis.Move, Task: "f", Step: "b", Function: true},
 		}
 		if !slices.Equal(table.Events, want) || table.Total(Killed).Count != test.killed {
 			t.Errorf("%s: events %+v, killed %d", test.want, table.Events, table.Total(Killed).Count)
@@ -189,8 +189,8 @@ func TestCount_TellsOfAStalledAttemptThatDiedWithItsWorker(t *testing.T) {
 		}
 		lost := &fsmpb.CloseSession{Session: 1, Lost: true}
 		s.add(&fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: lost}}, accepted)
-		table := s.countWith(Aimed{Evictions: map[fsm.Fence]story.Kind{stalled: story.Interruption}})
-		died := func(e story.Event) bool { return e.Kind == story.LostStall && e.Step == "a" }
+		table := s.countWith(Aimed{Evictions: map[fsm.Fence]diagnosis.Kind{stalled: diagnosis.Interruption}})
+		died := func(e diagnosis.Event) bool { return e.Kind == diagnosis.LostStall && e.Step == "a" }
 		if slices.ContainsFunc(table.Events, died) == workedOn {
 			t.Errorf("the worker has worked on: %v, events: %+v", workedOn, table.Events)
 		}
@@ -202,7 +202,7 @@ func TestCount_TellsOfAKillThatTheClusterHasNotNoticed(t *testing.T) {
 	s.open(1)
 	s.grant(1)
 	table := s.countWith(Aimed{Kills: []Kill{{Sessions: []uint64{1}}}})
-	if want := []story.Event{{Kind: story.Kill, Task: "f"}}; !slices.Equal(table.Events, want) {
+	if want := []diagnosis.Event{{Kind: diagnosis.Kill, Task: "f"}}; !slices.Equal(table.Events, want) {
 		t.Errorf("events: %+v", table.Events)
 	}
 }

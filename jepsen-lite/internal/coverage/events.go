@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/diagnosis"
 )
 
 // The log shows that an attempt lost its lease, but not why: every aimed fault is an ordinary
@@ -18,7 +18,7 @@ type Aimed struct {
 	// Spares reports whether a task must not be repeated.
 	Spares func(fsm.TaskRef) bool
 	// Evictions has the fault of each attempt whose lease was taken before a step.
-	Evictions map[fsm.Fence]story.Kind
+	Evictions map[fsm.Fence]diagnosis.Kind
 	Kills     []Kill
 	// Drains has the attempts that were drained, each after its journal write with that number.
 	Drains map[fsm.Fence]uint64
@@ -38,22 +38,22 @@ type Kill struct {
 
 // cut is the loss of an attempt's lease.
 type cut struct {
-	story.Event
+	diagnosis.Event
 	at       time.Time
 	order    int  // of the attempt
 	resolved bool // Step is known
 	aimed    bool // a kill that has hit the step that it was meant for
 }
 
-func (c *counter) addCut(a *attempt, kind story.Kind) {
+func (c *counter) addCut(a *attempt, kind diagnosis.Kind) {
 	c.end(a)
-	if kind == story.Move { // ran sees whether the job has moved
+	if kind == diagnosis.Move { // ran sees whether the job has moved
 		return
 	}
-	a.cut = &cut{Event: story.Event{Job: a.Task.Job, Kind: kind, Task: a.Kind}, order: a.order}
+	a.cut = &cut{Event: diagnosis.Event{Job: a.Task.Job, Kind: kind, Task: a.Kind}, order: a.order}
 	a.cut.at = c.entry.AppendedAt
 	hit := func(k Kill) bool { return k.Fence == a.Fence && k.Sequence == a.sequence }
-	a.cut.aimed = kind == story.Kill && slices.ContainsFunc(c.aimed.Kills, hit)
+	a.cut.aimed = kind == diagnosis.Kill && slices.ContainsFunc(c.aimed.Kills, hit)
 	c.cuts = append(c.cuts, a.cut)
 	c.noteEnding(a, "", false)
 	c.unresolved[a.Task] = append(c.unresolved[a.Task], a.cut)
@@ -72,12 +72,12 @@ func (c *counter) release(a *attempt, unstarted bool) {
 		c.end(a)
 		return
 	}
-	own := story.Released // the worker's own release
+	own := diagnosis.Released // the worker's own release
 	if _, drained := c.aimed.Drains[a.Fence]; drained {
-		own = story.Drained
+		own = diagnosis.Drained
 	}
 	c.addCut(a, cmp.Or(c.aimed.Evictions[a.Fence], own))
-	stalls := a.cut != nil && a.cut.Kind != own && a.cut.Kind != story.Kill
+	stalls := a.cut != nil && a.cut.Kind != own && a.cut.Kind != diagnosis.Kill
 	if s := c.sessions[a.Session]; s != nil && stalls {
 		s.stalled = append(s.stalled, a)
 	}
@@ -92,21 +92,21 @@ func (c *counter) succeededInDrain(a *attempt, step string) bool {
 		return false
 	}
 	a.drained = true
-	c.tell(story.Event{Job: a.Task.Job, Kind: story.DrainedSuccess, Task: a.Kind, Step: step})
+	c.tell(diagnosis.Event{Job: a.Task.Job, Kind: diagnosis.DrainedSuccess, Task: a.Kind, Step: step})
 	return true
 }
 
 // tell adds an event that is complete.
-func (c *counter) tell(e story.Event) { c.cuts = append(c.cuts, &cut{Event: e}) }
+func (c *counter) tell(e diagnosis.Event) { c.cuts = append(c.cuts, &cut{Event: e}) }
 
 // lose cuts the attempts of a session that has closed.
 func (c *counter) lose(id uint64, s *session, lost bool) {
-	kind := story.Released
+	kind := diagnosis.Released
 	if lost {
-		kind = story.Lost
+		kind = diagnosis.Lost
 	}
 	if slices.ContainsFunc(c.aimed.Kills, func(k Kill) bool { return slices.Contains(k.Sessions, id) }) {
-		kind = story.Kill
+		kind = diagnosis.Kill
 	}
 	if lost {
 		c.loseStalled(s)
@@ -135,12 +135,12 @@ func (c *counter) loseStalled(s *session) {
 			continue // it has reported
 		}
 		end := a.cut.at.Add(runTime)
-		if a.cut.Kind == story.LateStall {
+		if a.cut.Kind == diagnosis.LateStall {
 			end = end.Add(lateStall)
 		}
 		if s.heard.Before(end) && c.entry.AppendedAt.Before(end.Add(s.ttl)) {
 			lost := *a.cut
-			lost.Kind = story.LostStall
+			lost.Kind = diagnosis.LostStall
 			c.cuts = append(c.cuts, &lost)
 		}
 	}
@@ -157,10 +157,10 @@ func (c *counter) resolve(a *attempt, step string) {
 		own.resolved = true
 		own.aimed = false // the step had ended
 		switch own.Kind {
-		case story.Released, story.Drained: // a worker that gives up a task does not report it
-			own.Kind = story.Repeat
-		case story.Lost:
-			own.Kind = story.Frozen
+		case diagnosis.Released, diagnosis.Drained: // a worker that gives up a task does not report it
+			own.Kind = diagnosis.Repeat
+		case diagnosis.Lost:
+			own.Kind = diagnosis.Frozen
 		}
 	}
 	for _, earlier := range c.unresolved[a.Task] {
@@ -174,7 +174,7 @@ func (c *counter) resolve(a *attempt, step string) {
 
 func (c *counter) addMove(a *attempt, step string) {
 	if a.previous != nil && a.previous.differs(c.sessions[a.Session]) {
-		c.tell(story.Event{Job: a.Task.Job, Kind: story.Move, Task: a.Kind, Step: step})
+		c.tell(diagnosis.Event{Job: a.Task.Job, Kind: diagnosis.Move, Task: a.Kind, Step: step})
 	}
 }
 
@@ -205,7 +205,7 @@ func (c *counter) finishEvents() {
 		if x.aimed {
 			c.row(x.Task, x.Step).Killed.add(true, true)
 		}
-		if x.Kind == story.Drained {
+		if x.Kind == diagnosis.Drained {
 			c.row(x.Task, x.Step).Drained.add(true, true)
 		}
 	}

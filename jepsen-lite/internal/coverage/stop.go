@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/diagnosis"
 )
 
 // A worker's end also touches the jobs that it no longer runs: it takes their unsent buffers with it,
@@ -27,7 +27,7 @@ type Stop struct {
 
 // ending is the end of a step in a session.
 type ending struct {
-	story.Event
+	diagnosis.Event
 	at        time.Time
 	succeeded bool
 }
@@ -42,7 +42,7 @@ func (c *counter) noteEnding(a *attempt, step string, succeeded bool) {
 	for len(s.recent) > 0 && now.Sub(s.recent[0].at) > s.ttl+maxDeployTime+soonAfter {
 		s.recent = s.recent[1:]
 	}
-	event := story.Event{Job: a.Task.Job, Task: a.Kind, Step: step}
+	event := diagnosis.Event{Job: a.Task.Job, Task: a.Kind, Step: step}
 	s.recent = append(s.recent, ending{Event: event, at: now, succeeded: succeeded})
 }
 
@@ -82,9 +82,9 @@ func (c *counter) tellOfStop(id uint64, s *session, lost bool) {
 		case step.Delay > soonAfter:
 			continue
 		case stop.Deploy:
-			step.Kind = story.Deployed
+			step.Kind = diagnosis.Deployed
 		case step.succeeded:
-			step.Kind = story.KilledAfter
+			step.Kind = diagnosis.KilledAfter
 		default: // its cut tells of the kill
 			continue
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/diagnosis"
 )
 
 func second(n float64) time.Time { return time.Unix(0, int64(n*float64(time.Second))) }
@@ -19,12 +19,12 @@ func second(n float64) time.Time { return time.Unix(0, int64(n*float64(time.Seco
 func (s *script) at(n float64) { (*s)[len(*s)-1].AppendedAt = second(n) }
 
 func TestCount_TellsOfAWorkersEndAfterASuccess(t *testing.T) {
-	killed := []story.Event{{Kind: story.KilledAfter, Task: "f", Step: "b", Function: true, Delay: time.Second / 2}}
+	killed := []diagnosis.Event{{Kind: diagnosis.KilledAfter, Task: "f", Step: "b", Function: true, Delay: time.Second / 2}}
 	for _, test := range []struct {
 		name  string
 		aimed Aimed
 		lost  bool
-		want  []story.Event
+		want  []diagnosis.Event
 	}{
 		{name: "a random kill", aimed: Aimed{Stops: []Stop{{Begin: second(10.5)}}}, lost: true, want: killed},
 		{name: "an aimed kill", aimed: Aimed{Kills: []Kill{{Sessions: []uint64{1}, At: second(10.5)}}}, want: killed},
@@ -33,7 +33,7 @@ func TestCount_TellsOfAWorkersEndAfterASuccess(t *testing.T) {
 		{
 			name:  "a deploy",
 			aimed: Aimed{Stops: []Stop{{Deploy: true, Begin: second(9), End: second(12)}}},
-			want:  []story.Event{{Kind: story.Deployed, Task: "f", Step: "b", Function: true}},
+			want:  []diagnosis.Event{{Kind: diagnosis.Deployed, Task: "f", Step: "b", Function: true}},
 		},
 	} {
 		s := new(script)
@@ -54,9 +54,9 @@ func TestCount_TellsOfAWorkersEndAfterASuccess(t *testing.T) {
 }
 
 func TestCount_TellsTheOutcomeOfADrain(t *testing.T) {
-	for want, then := range map[story.Kind]func(*script, fsm.Fence){
-		story.DrainedSuccess: func(s *script, f fsm.Fence) { s.step(f, 2, "b", accepted) },
-		story.Drained: func(s *script, f fsm.Fence) {
+	for want, then := range map[diagnosis.Kind]func(*script, fsm.Fence){
+		diagnosis.DrainedSuccess: func(s *script, f fsm.Fence) { s.step(f, 2, "b", accepted) },
+		diagnosis.Drained: func(s *script, f fsm.Fence) {
 			release := &fsmpb.ReleaseTask{Fence: f.Proto()}
 			s.add(&fsmpb.Command{Kind: &fsmpb.Command_ReleaseTask{ReleaseTask: release}}, accepted)
 			s.step(s.grant(1), 1, "b", accepted)
@@ -68,7 +68,7 @@ func TestCount_TellsTheOutcomeOfADrain(t *testing.T) {
 		s.step(f, 1, "a", accepted)
 		then(s, f)
 		table := s.countWith(Aimed{Drains: map[fsm.Fence]uint64{f: 1}})
-		events := []story.Event{{Kind: want, Task: "f", Step: "b", Function: true, Again: want == story.Drained}}
+		events := []diagnosis.Event{{Kind: want, Task: "f", Step: "b", Function: true, Again: want == diagnosis.Drained}}
 		if diff := cmp.Diff(events, table.Events); diff != "" {
 			t.Errorf("-want +got:\n%s", diff)
 		}

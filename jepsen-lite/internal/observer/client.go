@@ -10,7 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/history"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 )

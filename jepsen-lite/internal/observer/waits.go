@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )

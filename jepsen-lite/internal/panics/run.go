@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fanfold/fanfold/jepsen-lite/inject"
-	"github.com/fanfold/fanfold/jepsen-lite/inside"
-	"github.com/fanfold/fanfold/jepsen-lite/site"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/faultclient"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/inject"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/testcluster"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -28,7 +28,7 @@ var ErrViolated = errors.New("violated")
 const maxPause = 5 * time.Second
 
 type run struct {
-	site   *site.Site
+	site   *testcluster.Site
 	client *sdk.Client
 	out    io.Writer
 	want   []string // expected incidents, in the format of checkNode
@@ -36,8 +36,8 @@ type run struct {
 
 // Run runs the check in dir. command starts a process that has the sub-command node.
 func Run(ctx context.Context, dir string, command []string, out io.Writer) (err error) {
-	s, err := site.New(site.Config{
-		Dir: dir, Nodes: 3, Command: command, Breakable: true, NodeArgs: []string{"--" + inside.FirstFlag, `{"plant_panics":true}`},
+	s, err := testcluster.New(testcluster.Config{
+		Dir: dir, Nodes: 3, Command: command, Breakable: true, NodeArgs: []string{"--" + faultclient.FirstFlag, `{"plant_panics":true}`},
 	})
 	if err != nil {
 		return err
@@ -139,7 +139,7 @@ func (r *run) checkNodes(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) checkNode(ctx context.Context, n *site.Node, index uint64) (hash string, err error) {
+func (r *run) checkNode(ctx context.Context, n *testcluster.Node, index uint64) (hash string, err error) {
 	if err := n.Process.Crashed(); err != nil {
 		return "", fmt.Errorf("%w: %w", ErrViolated, err)
 	}

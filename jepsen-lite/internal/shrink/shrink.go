@@ -13,9 +13,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
-	"github.com/fanfold/fanfold/jepsen-lite/report"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/report"
 )
 
 const (

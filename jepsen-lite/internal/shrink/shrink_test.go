@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
-	"github.com/fanfold/fanfold/jepsen-lite/report"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/diagnosis"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/report"
 )
 
 // application returns the rule that its nth run violates, from 1, or "". With "idle", no task runs.
@@ -39,7 +39,7 @@ func config(app application, out *strings.Builder, trials *[]string) Config {
 		} else if rule != "" {
 			run.Verdicts = []evidence.Verdict{{ID: rule, Rule: "a rule", Count: 1}}
 			run.Verdicts[0].Violate("order 5 is wrong")
-			run.Story = &story.Explanation{Held: rule == "Y5", Suspects: []appfault.Kind{appfault.LostSignalAck}}
+			run.Story = &diagnosis.Explanation{Held: rule == "Y5", Suspects: []appfault.Kind{appfault.LostSignalAck}}
 			if rule == "Y3" {
 				run.Unfinished = []string{"job 5"}
 			}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
-	"github.com/fanfold/fanfold/jepsen-lite/report"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/diagnosis"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/report"
 )
 
 // freshState does not advise deleting anything, because the database may be shared.
@@ -43,9 +43,9 @@ func (s *search) printKind(o *outcome) {
 	s.paragraph("fault:", "It "+info.About+".")
 	switch x := o.run.Story; {
 	case x != nil && x.Held: // whatever the fault was, it only made the function run again
-		s.paragraph("usual fix:", story.ReplayFix)
+		s.paragraph("usual fix:", diagnosis.ReplayFix)
 	case x != nil && x.Replays:
-		s.paragraph("usual fix:", info.Fix+" "+story.ReplayFix)
+		s.paragraph("usual fix:", info.Fix+" "+diagnosis.ReplayFix)
 	default:
 		s.paragraph("usual fix:", info.Fix)
 	}

@@ -47,7 +47,7 @@ const (
 )
 
 // rows lists the fields that were added to existing requests. A new call needs no row, because an
-// older node rejects it. The SDK cannot import package fsm, so the tests of cluster/api compare the
+// older node rejects it. The SDK cannot import package fsm, so the tests of cluster/internal/api compare the
 // versions with its gates.
 var rows = []Row{
 	{Since: 2, Before: Pass, Fields: []string{"JobOptions.start_in_ms", "ClusterStatusRequest.brief"}},

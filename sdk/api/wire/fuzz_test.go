@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
@@ -26,7 +26,7 @@ func FuzzUnmarshal(f *testing.F) {
 		}
 		seeds = append(seeds, seed)
 	}
-	fuzz.FuzzBatch{Seeds: seeds, Mutations: 10_000}.Fuzz(f, func(t *testing.T, data []byte) {
+	testrun.FuzzBatch{Seeds: seeds, Mutations: 10_000}.Fuzz(f, func(t *testing.T, data []byte) {
 		if len(data) == 0 {
 			return
 		}

@@ -1,5 +1,6 @@
 // Package wire (SDK plumbing) contains the transport code that nodes and clients share: the
-// protobuf [Codec], address parsing ([BaseURL]), HTTP headers, bearer tokens ([Bearer]),
+// protobuf [Codec], address parsing ([BaseURL]), HTTP headers, bearer tokens ([Bearer]), stored
+// connection settings ([ContextFile]), the details of errors ([ErrorInfo]),
 // Retry-After handling ([Heeding]), streams over HTTP/1.1 ([Duplex]) and through proxies
 // ([KeepAlive]), and the transfer of large values ([Upload], [Download]).
 package wire

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 )
@@ -17,18 +17,18 @@ import (
 // filling says from what the columns of a group fill a struct or a map.
 type filling struct {
 	record string
-	forms  map[string]mrstats.Form
-	others mrstats.Form
+	forms  map[string]mapreduce.Form
+	others mapreduce.Form
 }
 
 // newFilling returns the forms of a group, for the caller to fill.
-func (r *reader) newFilling(group *node, t reflect.Type) map[string]mrstats.Form {
-	f := filling{record: "row", forms: map[string]mrstats.Form{}}
+func (r *reader) newFilling(group *node, t reflect.Type) map[string]mapreduce.Form {
+	f := filling{record: "row", forms: map[string]mapreduce.Form{}}
 	if group != r.root {
 		f.record = "column " + strings.ToLower(group.path)
 	}
 	if t.Kind() == reflect.Map { // it shows by itself which columns a file lacks
-		f.others = mrstats.Unknown
+		f.others = mapreduce.Unknown
 	}
 	r.fillings = append(r.fillings, f)
 	return f.forms
@@ -50,20 +50,20 @@ func (r *reader) Report(to notice.File) {
 	}
 	for _, name := range r.unscaled {
 		const text = " is not scaled by its decimal tag, because its column is not a decimal: read it as a string"
-		to.About(mrstats.Changed, name, name+text, 0)
+		to.About(mapreduce.Changed, name, name+text, 0)
 	}
 }
 
 // fieldForm returns the form of a field that has been compiled.
-func (r *reader) fieldForm(group *node, t reflect.Type, tag tag) mrstats.Form {
+func (r *reader) fieldForm(group *node, t reflect.Type, tag tag) mapreduce.Form {
 	column, _ := group.child(tag.name)
 	if column == nil {
-		return mrstats.Unknown
+		return mapreduce.Unknown
 	}
 	// Further down, the nulls may be those of the enclosing group.
 	needsValue := group == r.root && !tag.optional && !format.HoldsNull(t)
 	if needsValue && r.onlyNulls(column) {
-		return mrstats.Missing
+		return mapreduce.Missing
 	}
 	return r.form(column, t, tag)
 }
@@ -139,14 +139,14 @@ func (r *reader) onlyNulls(n *node) bool {
 	return true
 }
 
-func (r *reader) form(n *node, t reflect.Type, tag tag) mrstats.Form {
+func (r *reader) form(n *node, t reflect.Type, tag tag) mapreduce.Form {
 	switch k := t.Kind(); {
 	case r.onlyNulls(n):
-		return mrstats.Unknown
+		return mapreduce.Unknown
 	case k == reflect.Pointer:
 		return r.form(n, t.Elem(), tag)
 	case k == reflect.Interface:
-		return mrstats.Form(n.kind)
+		return mapreduce.Form(n.kind)
 	case n.kind == kindList:
 		return r.form(n.children[0], t.Elem(), tag)
 	case n.kind == kindMap && k == reflect.Map:
@@ -163,7 +163,7 @@ func (r *reader) form(n *node, t reflect.Type, tag tag) mrstats.Form {
 	case isInteger(t):
 		return r.integerForm(n, tag)
 	}
-	return mrstats.Plain
+	return mapreduce.Plain
 }
 
 // noTag is for values to which the tag of their field does not apply.
@@ -171,30 +171,30 @@ var noTag tag
 
 func isInteger(t reflect.Type) bool { return reflect.Int <= t.Kind() && t.Kind() <= reflect.Uintptr }
 
-func textForm(n *node) mrstats.Form {
+func textForm(n *node) mapreduce.Form {
 	switch n.kind {
 	case kindFloat, kindBool, kindDate, kindTimestamp, kindTime, kindDuration, kindInterval:
-		return mrstats.Form(n.kind)
+		return mapreduce.Form(n.kind)
 	case kindDecimal:
 		if n.scale > 0 {
-			return mrstats.Form(fmt.Sprint("decimal with scale ", n.scale))
+			return mapreduce.Form(fmt.Sprint("decimal with scale ", n.scale))
 		}
 	}
-	return mrstats.Plain
+	return mapreduce.Plain
 }
 
-func (r *reader) integerForm(n *node, tag tag) mrstats.Form {
+func (r *reader) integerForm(n *node, tag tag) mapreduce.Form {
 	switch {
 	case tag.Scaled():
 		// A daily job may see only one file. Integers may well be cents already.
 		if n.kind == kindFloat || n.kind == kindString {
 			r.unscaled = append(r.unscaled, tag.name)
 		}
-		return mrstats.Form(n.kind)
+		return mapreduce.Form(n.kind)
 	case n.kind == kindDate:
-		return mrstats.Form(n.kind)
+		return mapreduce.Form(n.kind)
 	case n.unit != 0 && tag.Unit == 0:
-		return mrstats.Form(fmt.Sprintf("%s in units of %v", n.kind, n.unit))
+		return mapreduce.Form(fmt.Sprintf("%s in units of %v", n.kind, n.unit))
 	}
-	return mrstats.Plain
+	return mapreduce.Plain
 }

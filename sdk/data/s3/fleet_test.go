@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/internal/link"
 )
@@ -216,7 +216,7 @@ func checkBusyStore(t *testing.T) {
 	waits := 0
 	for entry, err := range f.client.Logs(t.Context(), job.ID(), sdk.LogFilter{}) {
 		must(t, err)
-		if strings.HasPrefix(entry.GetLine().GetText(), datamarker.StoreWait) {
+		if strings.HasPrefix(entry.GetLine().GetText(), mapreduce.StoreWait) {
 			waits++
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
@@ -21,7 +20,7 @@ func FuzzList(f *testing.F) {
 	if testrun.Nightly() {
 		mutations = 1000
 	}
-	fuzz.FuzzBatch{Mutations: mutations, Seeds: fuzz.FuzzSeeds(
+	testrun.FuzzBatch{Mutations: mutations, Seeds: testrun.FuzzSeeds(
 		`<?xml version="1.0" encoding="UTF-8"?><ListBucketResult>`+
 			`<Contents><Key>p/a&amp;b</Key><Size>12</Size><LastModified>2026-01-02T03:04:05.000Z</LastModified></Contents>`+
 			`<Contents><Key>p/c</Key></Contents><IsTruncated>true</IsTruncated><NextContinuationToken>a/b=</NextContinuationToken></ListBucketResult>`,

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -146,7 +146,7 @@ func TestExport_SaysThatALaterOneHasReplacedItsParts(t *testing.T) {
 		return false
 	})
 	err := lateExports["job"](t.Context(), client)
-	if err == nil || !strings.Contains(err.Error(), datamarker.TakenOver) {
+	if err == nil || !strings.Contains(err.Error(), mapreduce.TakenOver) {
 		t.Error(err)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
 	blobs "github.com/fanfold/fanfold/sdk/data/internal/store"
 )
@@ -238,7 +238,7 @@ func (s *store) do(ctx context.Context, verb, key string, request func(*s3.Clien
 		default:
 			err := fmt.Errorf("%s s3://%s/%s: %w", verb, s.bucket, key, failed)
 			if failed.denied && !failed.Archived() { // another worker's credentials may be right
-				return fmt.Errorf("%s: %w", datamarker.CredentialsAdvice, err)
+				return fmt.Errorf("%s: %w", mapreduce.CredentialsAdvice, err)
 			}
 			if failed.Archived() || failed.code == "NoSuchBucket" || failed.code == "InvalidBucketName" {
 				return sdk.Permanent(err)

@@ -39,8 +39,7 @@ import (
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -76,7 +75,7 @@ func open(address string) (*store, error) {
 	}
 	session, err := currentSession()
 	if err != nil {
-		err = fmt.Errorf("%s: %s: %w", datamarker.CredentialsAdvice, address, err)
+		err = fmt.Errorf("%s: %s: %w", mapreduce.CredentialsAdvice, address, err)
 		return nil, &requestError{denied: true, err: err}
 	}
 	size, err := configuredPartSize()
@@ -181,9 +180,9 @@ func (s *store) Remove(ctx context.Context, name string) error {
 	return s.RemoveFiles(ctx, name, names)
 }
 
-var _ storefiles.BatchRemover = (*store)(nil)
+var _ mapreduce.BatchRemover = (*store)(nil)
 
-// RemoveFiles implements storefiles.BatchRemover.
+// RemoveFiles implements mapreduce.BatchRemover.
 func (s *store) RemoveFiles(ctx context.Context, _ string, names []string) (err error) {
 	var batch []types.ObjectIdentifier
 	for _, name := range names {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	blobs "github.com/fanfold/fanfold/sdk/data/internal/store"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
@@ -141,7 +141,7 @@ func (l *waitLog) note(ctx context.Context, bucket string, failed *requestError)
 	if inTask {
 		log = sdk.Log(ctx)
 	}
-	log.Warn(datamarker.StoreWait, "bucket", bucket, "error", failed.Error())
+	log.Warn(mapreduce.StoreWait, "bucket", bucket, "error", failed.Error())
 }
 
 func (l *waitLog) isDue(job string) bool {

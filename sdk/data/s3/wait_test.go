@@ -19,7 +19,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	blobs "github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -171,7 +171,7 @@ func TestWait_EndsAfterFiveMinutesOrWithItsContext(t *testing.T) {
 		if waited := time.Since(began); err == nil || waited < 5*time.Minute || waited > 5*time.Minute+10*time.Second {
 			t.Errorf("gave up after %v: %v", waited, err)
 		}
-		if lines := strings.Count(takeLog(), datamarker.StoreWait); lines < 5 || lines > 11 {
+		if lines := strings.Count(takeLog(), mapreduce.StoreWait); lines < 5 || lines > 11 {
 			t.Errorf("the wait has %d lines in the log", lines)
 		}
 

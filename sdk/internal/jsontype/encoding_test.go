@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func TestUnmarshal_ANumberKeepsItsDigits(t *testing.T) {
@@ -77,8 +77,8 @@ func TestUnmarshal_ErrorsAreThoseOfEncodingJSON(t *testing.T) {
 }
 
 func FuzzUnmarshal_IsEncodingJSON(f *testing.F) {
-	seeds := fuzz.FuzzSeeds(`{"a":[9007199254740993,1e400,"\\",0.10]}`, `{"a":[9007199254740993,-1.5e3,{"b":"1"}]}`)
-	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
+	seeds := testrun.FuzzSeeds(`{"a":[9007199254740993,1e400,"\\",0.10]}`, `{"a":[9007199254740993,-1.5e3,{"b":"1"}]}`)
+	testrun.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
 		var got, want any
 		if err := json.Unmarshal(doc, &want); err != nil {
 			return

@@ -1,4 +1,4 @@
-// Drives this SDK for the conformance suite in jepsen-lite/conformance, which defines the protocol.
+// Drives this SDK for the conformance suite in jepsen-lite/internal/conformance, which defines the protocol.
 import { appendFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";

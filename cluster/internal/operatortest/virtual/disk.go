@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/fanfold/fanfold/cluster"
-	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
-	"github.com/fanfold/fanfold/cluster/wal"
+	"github.com/fanfold/fanfold/cluster/atomicfile"
+	"github.com/fanfold/fanfold/cluster/internal/wal"
 )
 
 const (

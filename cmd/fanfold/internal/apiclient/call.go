@@ -8,7 +8,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -127,7 +126,7 @@ func (c *Client) retry(ctx context.Context, do func(address string) (progress bo
 		if err == nil || !retriable || ctx.Err() != nil {
 			return c.explain(ctx, err)
 		}
-		info, busy := errorinfo.ErrorInfo(err), wire.BusyOf(err)
+		info, busy := wire.ErrorInfo(err), wire.BusyOf(err)
 		if progress {
 			deadline = time.Now().Add(c.retryFor)
 		}

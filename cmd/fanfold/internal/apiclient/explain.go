@@ -14,14 +14,13 @@ import (
 	"github.com/fanfold/fanfold/cluster/secret"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/dag/subcode"
-	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // transient reports whether a retry, later or at another node, may succeed.
 func transient(err error) bool {
-	if info := errorinfo.ErrorInfo(err); info != nil {
+	if info := wire.ErrorInfo(err); info != nil {
 		switch info.GetCode() {
 		case "NOT_LEADER", "NO_LEADER", "OUTCOME_UNKNOWN", "OVERLOADED":
 			return true
@@ -39,7 +38,7 @@ func transient(err error) bool {
 // viaRemovedNode reports whether a leader of 0.8 or earlier has rejected the removed node that
 // forwarded a call. Another node will serve it, unless the rejected certificate is the client's own.
 func (c *Client) viaRemovedNode(err error) bool {
-	info := errorinfo.ErrorInfo(err)
+	info := wire.ErrorInfo(err)
 	return info.GetCode() == "UNAUTHENTICATED" && subcode.Of(info) == subcode.NodeRemoved && !c.isNode
 }
 
@@ -63,7 +62,7 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	if ctx.Err() != nil || connect.CodeOf(err) == connect.CodeDeadlineExceeded {
 		return interrupted(ctx, err)
 	}
-	if info := errorinfo.ErrorInfo(err); info != nil {
+	if info := wire.ErrorInfo(err); info != nil {
 		return Refused(info)
 	}
 	var failed *connect.Error

@@ -10,7 +10,6 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -62,7 +61,7 @@ func (c *Client) Submit(ctx context.Context, job *apiv1.Job) (*apiv1.SubmitResul
 
 // leavesOutcomeUnknown reports whether a request that was sent may have had its effect.
 func leavesOutcomeUnknown(err error) bool {
-	if info := errorinfo.ErrorInfo(err); info != nil {
+	if info := wire.ErrorInfo(err); info != nil {
 		return info.GetCode() == "OUTCOME_UNKNOWN"
 	}
 	if busy := wire.BusyOf(err); busy != nil {

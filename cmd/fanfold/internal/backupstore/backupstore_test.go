@@ -18,7 +18,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/fsm"
@@ -139,7 +138,7 @@ func (w *world) Changes(
 	case cluster != w.machine.ClusterID():
 		return w.now(), nil, nil
 	case after < w.cut:
-		return backup.Header{}, nil, api.ErrLogCut
+		return backup.Header{}, nil, backup.ErrLogCut
 	case claim.Kept:
 		w.kept = after
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -257,7 +257,7 @@ func (repo *Repository) RestoreFiles(ctx context.Context, cluster string) (n int
 	}
 	for name := range copies {
 		// That cluster may have been forgotten since, and then nobody would remove its hold again.
-		if hold, ok := storefiles.ParseHold(name); ok && hold.Cluster != cluster {
+		if hold, ok := mapreduce.ParseHold(name); ok && hold.Cluster != cluster {
 			continue
 		}
 		// The listing omits files behind a link to a directory, and those that a running cluster has

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 )
@@ -249,7 +248,7 @@ func ownerOf(all []Backup, cluster string) string {
 // fetch stores the next log entries, and reports whether more are available.
 func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 	now, all, err := f.From.Changes(ctx, f.cluster, f.at, f.claim())
-	cut := errors.Is(err, api.ErrLogCut)
+	cut := errors.Is(err, backup.ErrLogCut)
 	if cut {
 		f.Repository.Note("the nodes no longer have entry %d: "+
 			"later changes are not protected until the next full backup completes", f.at+1)

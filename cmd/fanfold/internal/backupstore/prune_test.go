@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/backup"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -219,7 +219,7 @@ func TestRestoreFiles_RestoresNoHoldOfAnotherCluster(t *testing.T) {
 	store := s.addDataStore()
 	holds := map[string]string{}
 	for _, cluster := range []string{production, staging} {
-		holds[cluster] = storefiles.Hold{Cluster: cluster, Namespace: "0123456789abcdef", Job: job}.On(job)
+		holds[cluster] = mapreduce.Hold{Cluster: cluster, Namespace: "0123456789abcdef", Job: job}.On(job)
 		s.plantCopy(holds[cluster], time.Time{})
 	}
 	n, err := s.RestoreFiles(t.Context(), production)

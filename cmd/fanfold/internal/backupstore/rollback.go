@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/fsm"
@@ -45,7 +44,7 @@ func (f *Follower) checkHistory(ctx context.Context) error {
 		return nil // no segment ends there
 	}
 	_, theirs, err := f.From.Changes(ctx, f.cluster, f.at-1, Claim{})
-	if errors.Is(err, api.ErrLogCut) {
+	if errors.Is(err, backup.ErrLogCut) {
 		return nil
 	}
 	if err != nil || len(theirs) == 0 {

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -24,7 +23,7 @@ type Source interface {
 	// State calls keep with a snapshot. If the transfer fails, it may call keep again with another.
 	State(ctx context.Context, keep func(backup.Header, io.Reader) error) error
 	// Changes returns the cluster's ID and log position. If the ID equals cluster, it also returns
-	// entries that follow the given index, or api.ErrLogCut if no node has them any more.
+	// entries that follow the given index, or backup.ErrLogCut if no node has them any more.
 	Changes(ctx context.Context, cluster string, after uint64, claim Claim) (backup.Header, []backup.Change, error)
 }
 
@@ -82,7 +81,7 @@ func (n *Nodes) Changes(
 		return err
 	})
 	if errors.Is(err, apiclient.ErrGone) {
-		err = api.ErrLogCut
+		err = backup.ErrLogCut
 	}
 	return now, all, err
 }
@@ -171,8 +170,8 @@ func (n *Nodes) getFrom(ctx context.Context, address, path string, idleTimeout t
 }
 
 func headerOf(h http.Header) backup.Header {
-	index, _ := strconv.ParseUint(h.Get(api.BackupIndex), 10, 64) // older nodes do not send the index
-	return backup.Header{Cluster: h.Get(api.BackupCluster), Node: h.Get(api.BackupNode), Index: index, Taken: time.Now().UTC()}
+	index, _ := strconv.ParseUint(h.Get(backup.IndexHeader), 10, 64) // older nodes do not send the index
+	return backup.Header{Cluster: h.Get(backup.ClusterHeader), Node: h.Get(backup.NodeHeader), Index: index, Taken: time.Now().UTC()}
 }
 
 // idleTimeoutReader runs a timer during each Read, so that it fires if a Read blocks for too long.

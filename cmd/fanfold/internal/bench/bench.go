@@ -39,7 +39,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resourceusage"
 )
 
 // Config selects the workloads and configures the cluster.
@@ -175,7 +175,7 @@ func Run(ctx context.Context, config Config, version string) (*Report, error) {
 		Nodes: config.Nodes, TLS: config.TLS, Payload: config.Payload, Clients: config.Clients, Against: config.Against,
 		Started: time.Now().UTC().Format(time.RFC3339),
 	}
-	if !usage.Available() {
+	if !resourceusage.Available() {
 		config.Note("this system has no /proc: the nodes' CPU time and memory are not measured")
 	}
 	var err error
@@ -235,15 +235,15 @@ func warmMachine(ctx context.Context, config Config, w workload) (m *machine, re
 
 // run runs a workload once.
 func (m *machine) run(ctx context.Context, w workload) (*Result, error) {
-	client := usage.CPU(os.Getpid())
+	client := resourceusage.CPU(os.Getpid())
 	m.cpuBefore = m.cpu()
 	values, err := w.run(ctx, m)
 	if err != nil {
 		return nil, err
 	}
 	result := &Result{Workload: w.name, Values: values, ServerCPU: -1, ClientCPU: -1, ServerRSS: m.maxRSS()}
-	if usage.Available() {
-		result.ServerCPU, result.ClientCPU = m.serverCPU(), usage.CPU(os.Getpid())-client
+	if resourceusage.Available() {
+		result.ServerCPU, result.ClientCPU = m.serverCPU(), resourceusage.CPU(os.Getpid())-client
 	}
 	return result, m.stopWorker()
 }

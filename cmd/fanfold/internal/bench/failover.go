@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resourceusage"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
@@ -82,7 +82,7 @@ func (t *tenant) measureLoss(ctx context.Context, m *machine, lose func(*child.P
 		}
 		began := time.Now()
 		// Keep the old process's CPU time in the total, because its replacement starts from zero.
-		m.cpuBefore -= usage.CPU(old.Process.PID())
+		m.cpuBefore -= resourceusage.CPU(old.Process.PID())
 		group.Go(func() error { return lose(old.Process, inner) })
 		m.leader, err = m.awaitElection(inner, old, before.GetTerm())
 		took = time.Since(began)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resourceusage"
 	"github.com/fanfold/fanfold/jepsen-lite/netem"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -137,7 +137,7 @@ func (m *machine) newIDs(n int) int {
 func (m *machine) cpu() float64 {
 	sum := 0.0
 	for _, node := range m.cluster.Nodes {
-		sum += usage.CPU(node.Process.PID())
+		sum += resourceusage.CPU(node.Process.PID())
 	}
 	return sum
 }
@@ -147,7 +147,7 @@ func (m *machine) serverCPU() float64 { return m.cpu() - m.cpuBefore }
 func (m *machine) maxRSS() int64 {
 	most := int64(-1)
 	for _, node := range m.cluster.Nodes {
-		most = max(most, usage.Memory(node.Process.PID(), usage.PeakRSS))
+		most = max(most, resourceusage.Memory(node.Process.PID(), resourceusage.PeakRSS))
 	}
 	return most
 }
@@ -192,10 +192,10 @@ func (m *machine) newClient(namespace string) (*sdk.Client, error) {
 
 // rss returns the largest value of a /proc memory field among the nodes, in MiB. It is negative if
 // the field cannot be read.
-func (m *machine) rss(field usage.MemoryField) float64 {
+func (m *machine) rss(field resourceusage.MemoryField) float64 {
 	most := int64(-1)
 	for _, node := range m.cluster.Nodes {
-		most = max(most, usage.Memory(node.Process.PID(), field))
+		most = max(most, resourceusage.Memory(node.Process.PID(), field))
 	}
 	return float64(most) / (1 << 20)
 }

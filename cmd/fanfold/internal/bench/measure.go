@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resourceusage"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // meterEvery is how often a meter samples the nodes' memory.
@@ -42,7 +42,7 @@ func (t *meter) watch(ctx context.Context) {
 	ticker := time.NewTicker(meterEvery)
 	defer ticker.Stop()
 	for {
-		t.rss, t.anon = max(t.rss, t.m.rss(usage.RSS)), max(t.anon, t.m.rss(usage.AnonRSS))
+		t.rss, t.anon = max(t.rss, t.m.rss(resourceusage.RSS)), max(t.anon, t.m.rss(resourceusage.AnonRSS))
 		select {
 		case <-ctx.Done():
 			return
@@ -69,7 +69,7 @@ func (t *meter) read(ctx context.Context, values Values) error {
 	if logged := after.GetLogBytes() - t.before.GetLogBytes(); after.GetLogBytes() > t.before.GetLogBytes() {
 		values[keyLog] = float64(logged) / tasks
 	}
-	if cpu := t.m.cpu() - t.cpu; usage.Available() && cpu > 0 {
+	if cpu := t.m.cpu() - t.cpu; resourceusage.Available() && cpu > 0 {
 		values[keyCPU] = cpu / tasks * 1e6
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resourceusage"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/durable"
 )
@@ -248,7 +248,7 @@ func (s *steadyLoad) observe(ctx context.Context) ([]Value, error) {
 		{"finished", rate(jobs, took), "jobs/s"},
 		{"expired", rate(int(after.GetJobsPurged()-before.GetJobsPurged()), took), "jobs/s"},
 	}
-	if usage.Available() {
+	if resourceusage.Available() {
 		values = append(values, Value{"server CPU per job", (s.cpu() - cpu) / float64(max(jobs, 1)) * 1e6, "us"})
 	}
 	return values, nil

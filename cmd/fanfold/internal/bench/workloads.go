@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resourceusage"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -93,7 +93,7 @@ func drain(ctx context.Context, m *machine) ([]Value, error) {
 		return nil, err
 	}
 	values := []Value{{"drain", median(rates), "tasks/s"}}
-	if usage.Available() {
+	if resourceusage.Available() {
 		values = append(values, Value{"server CPU per task", cpu / float64(tasks*len(rates)) * 1e6, "us"})
 	}
 	return values, nil
@@ -132,7 +132,7 @@ func backlog(ctx context.Context, m *machine) ([]Value, error) {
 		return nil, err
 	}
 	submitting := time.Since(started)
-	waiting, anonymous := m.rss(usage.RSS), m.rss(usage.AnonRSS)
+	waiting, anonymous := m.rss(resourceusage.RSS), m.rss(resourceusage.AnonRSS)
 	m.Note("draining")
 	all, err := m.progress(ctx)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -45,7 +45,7 @@ func (a *App) CompleteJob() Completion {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs,
 			&apiv1.ListJobsRequest{Namespace: namespace, PageSize: 100, AllowPartial: true})
 		for _, j := range answer.GetJobs() {
-			about := j.GetWorkflow() + " " + glance.JobState(j) + " " + output.Age(j.GetCreatedMs(), time.Now())
+			about := j.GetWorkflow() + " " + statusview.JobState(j) + " " + output.Age(j.GetCreatedMs(), time.Now())
 			found = append(found, cobra.CompletionWithDesc(j.GetId(), output.OneLine(about)))
 		}
 		return found, err

@@ -8,8 +8,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/fanfold/fanfold/cluster/offers"
-	"github.com/fanfold/fanfold/cluster/plainjson"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
@@ -58,7 +57,7 @@ func (a *App) readGraphFile(name string) (*dag.Graph, error) {
 		_, err = userinput.JSON(raw)
 		if err == nil {
 			if graph, err = dag.Decode(text); err != nil {
-				err = fmt.Errorf("%w%s", err, plainjson.SuggestField(err))
+				err = fmt.Errorf("%w%s", err, wording.SuggestField(err))
 			}
 		}
 	default:
@@ -87,7 +86,7 @@ func WithQueue(encoded []byte, queue string) (*dag.Graph, error) {
 // runs. The job will wait for one, which is intended if the workers start later, and puzzling if a
 // name is misspelled. The check is best effort: it prints nothing if the workers cannot be listed.
 func (a *App) NoteMissingWorkers(ctx context.Context, client *apiclient.Client, namespace string, graph *dag.Graph) {
-	if len(offers.NeedsOf(graph)) == 0 {
+	if len(statusview.NeedsOf(graph)) == 0 {
 		return
 	}
 	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers,
@@ -95,7 +94,7 @@ func (a *App) NoteMissingWorkers(ctx context.Context, client *apiclient.Client, 
 	if err != nil {
 		return
 	}
-	for _, n := range offers.NeedsOf(withDeclaredQueues(graph, answer.GetWorkers())) {
+	for _, n := range statusview.NeedsOf(withDeclaredQueues(graph, answer.GetWorkers())) {
 		if missing := n.Missing(answer.GetWorkers()); missing != "" {
 			fmt.Fprintln(a.Err, "note:", missing)
 		}

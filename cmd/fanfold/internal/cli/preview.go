@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
@@ -71,7 +71,7 @@ func (p *Preview) AddMany(id, workflow string, n uint64) {
 }
 
 // PreviewOf returns the counts and effects that the cluster has found.
-func PreviewOf(found *glance.Preview) (p Preview) {
+func PreviewOf(found *statusview.Preview) (p Preview) {
 	for _, w := range found.Workflows {
 		p.AddMany(w.GetExample(), w.GetWorkflow(), w.GetJobs())
 	}
@@ -84,7 +84,7 @@ func PreviewOf(found *glance.Preview) (p Preview) {
 }
 
 // SetEffects adds the effects that the cluster has found to the output.
-func (p *Preview) SetEffects(found *glance.Preview) {
+func (p *Preview) SetEffects(found *statusview.Preview) {
 	p.estimate = found.Estimate || found.Unknown
 	for _, e := range found.Effects {
 		c := e.GetCount()
@@ -96,13 +96,13 @@ func (p *Preview) SetEffects(found *glance.Preview) {
 }
 
 // PreviewCall adapts a client for package glance.
-func PreviewCall(ctx context.Context, client *apiclient.Client) glance.PreviewCall {
+func PreviewCall(ctx context.Context, client *apiclient.Client) statusview.PreviewCall {
 	return bind(ctx, client, apiv1connect.FanfoldClient.PreviewBulk)
 }
 
 // Lister is like PreviewCall, for the previews that list their jobs.
-func Lister(ctx context.Context, client *apiclient.Client) glance.Lister {
-	return glance.Lister{
+func Lister(ctx context.Context, client *apiclient.Client) statusview.Lister {
+	return statusview.Lister{
 		Jobs:      bind(ctx, client, apiv1connect.FanfoldClient.ListJobs),
 		Queues:    bind(ctx, client, apiv1connect.FanfoldClient.ListQueues),
 		BatchJobs: bind(ctx, client, apiv1connect.FanfoldClient.ListBatchJobs),
@@ -117,7 +117,7 @@ func bind[Q, R any](ctx context.Context, client *apiclient.Client, m apiclient.M
 // WarnOfListed is like WarnOfJobs, for the jobs of a queue or batch.
 func (a *App) WarnOfListed(
 	ctx context.Context, client *apiclient.Client,
-	preview func(l glance.Lister, namespace, name string) (*glance.Preview, error), namespace, name string,
+	preview func(l statusview.Lister, namespace, name string) (*statusview.Preview, error), namespace, name string,
 ) {
 	ctx, cancel := context.WithTimeout(ctx, WarningTimeout)
 	defer cancel()
@@ -132,7 +132,7 @@ func (a *App) WarnOfListed(
 }
 
 // WarnOfEffects prints the warnings and consequences of an action on standard error.
-func (a *App) WarnOfEffects(found *glance.Preview) {
+func (a *App) WarnOfEffects(found *statusview.Preview) {
 	if found.Warned > 0 {
 		a.Note("warning for %d jobs; the last: %s", found.Warned, output.Plain(found.Warning))
 	}
@@ -149,8 +149,8 @@ func (a *App) WarnOfEffects(found *glance.Preview) {
 // they say so: the action itself also works with an older node, or a token that may not read.
 func (a *App) WarnOfJobs(
 	ctx context.Context, client *apiclient.Client, namespace, action string, ids ...string,
-) *glance.Preview {
-	found, _ := glance.PreviewJobs(PreviewCall(ctx, client), namespace, action, ids...)
+) *statusview.Preview {
+	found, _ := statusview.PreviewJobs(PreviewCall(ctx, client), namespace, action, ids...)
 	a.WarnOfEffects(found)
 	return found
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/cluster/secret"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // The two settings of a cluster with a secret. Nodes and commands take the same.
@@ -97,10 +97,10 @@ func commandName(cmd *cobra.Command) string {
 const secretMark = SecretFlag + ":"
 
 // SecretOf returns the path of a context's secret.
-func SecretOf(c contexts.Context) (path string, ok bool) { return strings.CutPrefix(c.TLS, secretMark) }
+func SecretOf(c wire.Context) (path string, ok bool) { return strings.CutPrefix(c.TLS, secretMark) }
 
 // SetSecret gives a context the secret at an absolute path, in place of its certificates.
-func SetSecret(c *contexts.Context, path string) { c.TLS = secretMark + path }
+func SetSecret(c *wire.Context, path string) { c.TLS = secretMark + path }
 
 // SecretInUse returns the path of the secret that admits the command, or "".
 func (t *Target) SecretInUse() string {

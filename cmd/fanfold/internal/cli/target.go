@@ -12,7 +12,6 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
-	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
 )
 
 // DefaultAddress is the API address used when none is configured.
@@ -83,7 +82,7 @@ func (a *App) resolve() error {
 		name = os.Getenv("FANFOLD_CONTEXT")
 	}
 	if name != "" || (a.Address == "" && !chosen) {
-		file, err := contexts.ReadContexts()
+		file, err := wire.ReadContexts()
 		if err != nil {
 			return exit.With(exit.Usage, "", err)
 		}
@@ -108,7 +107,7 @@ func (a *App) resolve() error {
 }
 
 // takeCredentials fills in from a context what the flags and the environment have not given.
-func (t *Target) takeCredentials(saved contexts.Context) {
+func (t *Target) takeCredentials(saved wire.Context) {
 	t.Token = cmp.Or(t.Token, saved.Token)
 	path, hasSecret := SecretOf(saved)
 	if !hasSecret {

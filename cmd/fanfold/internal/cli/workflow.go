@@ -9,8 +9,8 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -48,7 +48,7 @@ func FilesInput(w *apiv1.Workflow, patterns []string, input string) (string, err
 		return input, nil
 	case w == nil || input != "null":
 		return "", exit.Usagef("--files requires --workflow, and takes the place of --input")
-	case w.GetExample() != datamarker.SourceExample:
+	case w.GetExample() != mapreduce.SourceExample:
 		return "", exit.Usagef("the input of %s is not a data.Source: use --input; `fanfold workflow show %[1]s` has an example", w.GetName())
 	}
 	var source data.Source[string]

@@ -6,11 +6,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/checks"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -59,14 +59,14 @@ func StatusTable(rows *output.Rows, s *apiv1.ClusterStatusResponse) {
 	rows.Add("term", s.GetTerm())
 	rows.Add("applied index", s.GetAppliedIndex())
 	rows.Add("log", s.GetFirstLogIndex(), "to", s.GetLastLogIndex())
-	quorum, backup := checks.Protection(s)
+	quorum, backup := statusview.Protection(s)
 	rows.Add(quorum.About, quorum.Says)
 	rows.Add(backup.About, backup.Says)
 	if line := upgradeLine(s); line != "" {
 		rows.Add("upgrade", line)
 	}
 	for _, node := range s.GetNodes() {
-		if skew := checks.ClockSkew(node); skew != "" {
+		if skew := statusview.ClockSkew(node); skew != "" {
 			rows.Add("clock", node.GetId()+" is "+skew+
 				": synchronize it with NTP (cluster time follows the majority of the nodes)")
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/checks"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -139,9 +139,9 @@ func statusAt(ctx context.Context, client *apiclient.Client, address string) *ap
 
 // describeMembers warns about each way in which a cluster is weaker than its operator may think.
 func describeMembers(s *apiv1.ClusterStatusResponse) []string {
-	quorum, _ := checks.Protection(s)
+	quorum, _ := statusview.Protection(s)
 	lines := []string{quorum.Says}
-	if checks.FailuresTolerated(s) == 0 {
+	if statusview.FailuresTolerated(s) == 0 {
 		lines[0] = "warning: " + quorum.Says
 	}
 	var voters []string

@@ -3,14 +3,17 @@ package clustercmd
 import (
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 func contextCmd(a *cli.App) *cobra.Command {
@@ -37,7 +40,7 @@ func contextListCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold context list"),
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
-			file, err := contexts.ReadContexts()
+			file, err := wire.ReadContexts()
 			if err != nil {
 				return err
 			}
@@ -60,7 +63,7 @@ func contextListCmd(a *cli.App) *cobra.Command {
 	}
 }
 
-func currentTarget(file contexts.ContextFile) string {
+func currentTarget(file wire.ContextFile) string {
 	if file.Current == "" {
 		return cli.DefaultAddress
 	}
@@ -74,7 +77,7 @@ func contextUseCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold context use prod"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
-			file, err := contexts.ReadContexts()
+			file, err := wire.ReadContexts()
 			if err != nil {
 				return err
 			}
@@ -82,7 +85,7 @@ func contextUseCmd(a *cli.App) *cobra.Command {
 				return exit.With(exit.NotFound, "", err)
 			}
 			file.Current = args[0]
-			return a.Done(file.Write(), "commands go to %s", currentTarget(file))
+			return a.Done(writeContexts(file), "commands go to %s", currentTarget(file))
 		},
 	}
 }
@@ -94,7 +97,7 @@ func contextDeleteCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold context delete staging"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
-			file, err := contexts.ReadContexts()
+			file, err := wire.ReadContexts()
 			if err != nil {
 				return err
 			}
@@ -105,7 +108,23 @@ func contextDeleteCmd(a *cli.App) *cobra.Command {
 			if file.Current == args[0] {
 				file.Current = ""
 			}
-			return a.Done(file.Write(), "context %s deleted; commands go to %s", args[0], currentTarget(file))
+			return a.Done(writeContexts(file), "context %s deleted; commands go to %s", args[0], currentTarget(file))
 		},
 	}
+}
+
+// writeContexts replaces the contexts file atomically.
+func writeContexts(file wire.ContextFile) error {
+	path, err := wire.ContextsPath()
+	if err != nil {
+		return err
+	}
+	content, err := file.Encode()
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	return atomicfile.Replace(path, ".contexts-*", content, 0o600)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
-	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
 )
 
 func contextSetCmd(a *cli.App) *cobra.Command {
@@ -28,7 +27,7 @@ func contextSetCmd(a *cli.App) *cobra.Command {
 			"--secret-file can replace --tls and --token; only the secret's path is stored. --tls '', --token ''\n" +
 			"and --secret-file '' clear those settings. The first context becomes the current one.",
 		RunE: func(_ *cobra.Command, args []string) error {
-			file, err := contexts.ReadContexts()
+			file, err := wire.ReadContexts()
 			if err != nil {
 				return err
 			}
@@ -43,14 +42,14 @@ func contextSetCmd(a *cli.App) *cobra.Command {
 			if len(file.Contexts) == 1 {
 				file.Current = args[0]
 			}
-			err = file.Write()
+			err = writeContexts(file)
 			return a.Done(err, "context %s saved; commands go to %s", args[0], currentTarget(file))
 		},
 	}
 }
 
 // setCredentials applies --token, --tls and --secret-file.
-func setCredentials(saved *contexts.Context, t *cli.Target) (err error) {
+func setCredentials(saved *wire.Context, t *cli.Target) (err error) {
 	given := t.Flags.Changed
 	if t.SecretFile != "" && t.TLS != "" {
 		return exit.Usagef("--secret-file excludes --tls")
@@ -84,7 +83,7 @@ func setCredentials(saved *contexts.Context, t *cli.Target) (err error) {
 }
 
 // setAddress applies --address or --hosts, and checks that the addresses suit the credentials.
-func setAddress(saved *contexts.Context, a *cli.App) (err error) {
+func setAddress(saved *wire.Context, a *cli.App) (err error) {
 	given := a.Target.Flags.Changed
 	switch {
 	case given("address") && given(cli.HostsFlag):

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/checks"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/nodeproc"
@@ -29,9 +29,9 @@ type Finding struct {
 
 // The results of a check.
 const (
-	Pass = checks.Pass
-	Warn = checks.Warn
-	Fail = checks.Fail
+	Pass = statusview.Pass
+	Warn = statusview.Warn
+	Fail = statusview.Fail
 )
 
 const (

@@ -10,12 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/checks"
 	"github.com/fanfold/fanfold/cluster/secret"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
-	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
@@ -41,7 +41,7 @@ func checkCluster(ctx context.Context, a *cli.App, withEvidence bool) []Finding 
 			found.Result = Warn
 		}
 		all = slices.Concat(all, []Finding{found}, checkBootstrap(p.Status, survey.Given),
-			findings(checks.NodeChecks(p.Status)), checkSecretFile(p))
+			findings(statusview.NodeChecks(p.Status)), checkSecretFile(p))
 		if a.Target.TLS != "" && p.Status != nil && !apiclient.Relayed(p.Address) {
 			all = append(all, checkNodeCertificate(ctx, a.Target.TLS, p.Address))
 		}
@@ -62,7 +62,7 @@ func checkCluster(ctx context.Context, a *cli.App, withEvidence bool) []Finding 
 		tokens, _, _ := listTokens(ctx, client) // other checks report a cluster that does not respond
 		hasTokens = len(tokens) > 0
 	}
-	all = slices.Concat(all, identities, findings(checks.ClusterChecks(newest, foreign)), []Finding{checkVersions(newest)},
+	all = slices.Concat(all, identities, findings(statusview.ClusterChecks(newest, foreign)), []Finding{checkVersions(newest)},
 		checkSafeguards(newest, probes, hasTokens))
 	if hasTokens {
 		all = append(all, checkSecrets(ctx, client, probes, a.Target.SecretInUse())...)
@@ -150,9 +150,9 @@ func checkBootstrap(s *apiv1.ClusterStatusResponse, probes []apiclient.Probe) []
 // absenceAdvice returns what to do about a peer that responds, but prevents a bootstrap.
 func absenceAdvice(host, reason string) string {
 	switch reason {
-	case checks.AbsentOtherClock:
+	case statusview.AbsentOtherClock:
 		return "compare `date -u` on " + host + " and on this node, and correct the clock that is wrong"
-	case checks.AbsentOtherCluster:
+	case statusview.AbsentOtherCluster:
 		return "correct the name " + host + " in DNS, or this node's --hosts or --peers; " +
 			"leave the node that answers there as it is"
 	}
@@ -169,7 +169,7 @@ func checkProbe(p apiclient.Probe) Finding {
 	if p.WrongClock() {
 		return Finding{about, Fail, p.Err.Error(), clockAdvice}
 	}
-	if info := errorinfo.ErrorInfo(p.Err); info != nil {
+	if info := wire.ErrorInfo(p.Err); info != nil {
 		return Finding{about, Fail, info.GetMessage(), ""}
 	}
 	var name *net.DNSError
@@ -237,7 +237,7 @@ func checkVersions(s *apiv1.ClusterStatusResponse) Finding {
 	return Finding{"versions", Pass, fmt.Sprintf("the cluster and all its binaries are at version %d", max(1, s.GetClusterVersion())), ""}
 }
 
-func findings(results []checks.Check) (all []Finding) {
+func findings(results []statusview.Check) (all []Finding) {
 	for _, c := range results {
 		all = append(all, Finding{c.About, c.Result, c.Says, c.Next})
 	}

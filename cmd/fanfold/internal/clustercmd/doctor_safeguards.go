@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/checks"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // maxBackupAge leaves a daily backup some slack.
@@ -28,7 +28,7 @@ func checkSafeguards(s *apiv1.ClusterStatusResponse, nodes []apiclient.Probe, ha
 	backedUp := func(p apiclient.Probe) bool {
 		return s.GetNowMs()-p.Status.GetSafeguards().GetBackupMs() < maxBackupAge.Milliseconds()
 	}
-	_, continuous := checks.Protection(s)
+	_, continuous := statusview.Protection(s)
 	if continuous.Result == "" && !slices.ContainsFunc(nodes, backedUp) {
 		all = append(all, Finding{"backup", Warn, "no node has served one in the last two days, or since it started", "see docs/backup.md"})
 	}

@@ -9,8 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/checks"
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
@@ -23,18 +22,18 @@ const topRows = 15
 
 // topView is one sample of `fanfold top`.
 type topView struct {
-	Leader   string           `json:"leader"`
-	Nodes    int              `json:"nodes"`
-	Reached  int              `json:"reached"`
-	Rates    *glance.Rates    `json:"per_second"`
-	Queues   []*apiv1.Queue   `json:"queues"`
-	Workers  []*apiv1.Worker  `json:"workers"`
-	Problems []*apiv1.Problem `json:"problems"`
+	Leader   string            `json:"leader"`
+	Nodes    int               `json:"nodes"`
+	Reached  int               `json:"reached"`
+	Rates    *statusview.Rates `json:"per_second"`
+	Queues   []*apiv1.Queue    `json:"queues"`
+	Workers  []*apiv1.Worker   `json:"workers"`
+	Problems []*apiv1.Problem  `json:"problems"`
 }
 
 func topCmd(a *cli.App) *cobra.Command {
 	var namespace string
-	var meter glance.Meter
+	var meter statusview.Meter
 	cmd := &cobra.Command{
 		Use:     "top",
 		Short:   "Show problems, throughput, the longest queues and the busiest workers",
@@ -72,7 +71,7 @@ func sampleTop(ctx context.Context, client *apiclient.Client, namespace string) 
 	if err != nil {
 		return nil, nil, err
 	}
-	v = &topView{Leader: s.GetLeaderId(), Nodes: len(s.GetNodes()), Reached: glance.ReachedNodes(s.GetNodes())}
+	v = &topView{Leader: s.GetLeaderId(), Nodes: len(s.GetNodes()), Reached: statusview.ReachedNodes(s.GetNodes())}
 	queues, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues,
 		&apiv1.ListQueuesRequest{Namespace: namespace})
 	if err != nil {
@@ -87,8 +86,8 @@ func sampleTop(ctx context.Context, client *apiclient.Client, namespace string) 
 	if err != nil && err != errNodeTooOld {
 		return nil, nil, err
 	}
-	v.Problems = checks.WithProblems(s, problems)
-	v.Queues, v.Workers = glance.FullestQueues(queues.GetQueues()), workers.GetWorkers()
+	v.Problems = statusview.WithProblems(s, problems)
+	v.Queues, v.Workers = statusview.FullestQueues(queues.GetQueues()), workers.GetWorkers()
 	slices.SortStableFunc(v.Workers, func(a, b *apiv1.Worker) int { return cmp.Compare(usedSlots(b), usedSlots(a)) })
 	return v, s.GetCounters(), nil
 }

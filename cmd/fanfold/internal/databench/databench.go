@@ -17,7 +17,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resourceusage"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -196,30 +196,30 @@ func (m *machine) measure(ctx context.Context, w *workload) (r Result, err error
 	for _, n := range m.cluster.Nodes {
 		pids = append(pids, n.Process.PID())
 	}
-	started, used := time.Now(), usage.CPUWithChildren(pids...)
+	started, used := time.Now(), resourceusage.CPUWithChildren(pids...)
 	if err := w.baseline(ctx, paths, want); err != nil {
 		return r, err
 	}
-	r.Plain, r.PlainCPU = time.Since(started).Seconds(), usage.CPUWithChildren(pids...)-used
+	r.Plain, r.PlainCPU = time.Since(started).Seconds(), resourceusage.CPUWithChildren(pids...)-used
 	runtime.GC() // so that collecting the baseline's garbage does not compete with the workers
-	before := usage.DirSize(m.cluster.Nodes[0].Data)
-	started, used = time.Now(), usage.CPUWithChildren(pids...)
+	before := resourceusage.DirSize(m.cluster.Nodes[0].Data)
+	started, used = time.Now(), resourceusage.CPUWithChildren(pids...)
 	got, err := w.run(ctx, m, paths)
 	if err != nil {
 		return r, err
 	}
-	r.Fanfold, r.FanfoldCPU = time.Since(started).Seconds(), usage.CPUWithChildren(pids...)-used
+	r.Fanfold, r.FanfoldCPU = time.Since(started).Seconds(), resourceusage.CPUWithChildren(pids...)-used
 	if err := m.restartKilled(ctx); err != nil {
 		return r, err
 	}
 	r.Ratio = r.Fanfold / r.Plain
 	r.Rows = got.stored.Rows
-	r.Written = usage.DirSize(m.cluster.Nodes[0].Data) - before
+	r.Written = resourceusage.DirSize(m.cluster.Nodes[0].Data) - before
 	for _, n := range m.cluster.Nodes {
-		r.NodeRSS = max(r.NodeRSS, usage.Memory(n.Process.PID(), usage.PeakRSS))
+		r.NodeRSS = max(r.NodeRSS, resourceusage.Memory(n.Process.PID(), resourceusage.PeakRSS))
 	}
 	for _, p := range m.workers {
-		r.WorkerRSS = max(r.WorkerRSS, usage.Memory(p.PID(), usage.PeakRSS))
+		r.WorkerRSS = max(r.WorkerRSS, resourceusage.Memory(p.PID(), resourceusage.PeakRSS))
 	}
 	m.Note("%s: plain %.2f s, fanfold %.2f s; comparing %d rows", w.name, r.Plain, r.Fanfold, r.Rows)
 	started = time.Now()

@@ -22,7 +22,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -220,11 +220,11 @@ func (e *remoteExecutor) stop() error {
 }
 
 func (e *remoteExecutor) clean(ctx context.Context, id string) error {
-	_, err := storefiles.ClearJob(ctx, e.store, storefiles.JobDir(id), e.cluster)
+	_, err := mapreduce.ClearJob(ctx, e.store, mapreduce.JobDir(id), e.cluster)
 	return err
 }
 
-// cluster is a storefiles.Caller.
+// cluster is a mapreduce.Caller.
 func (e *remoteExecutor) cluster(ctx context.Context) string {
 	known, err := e.client.KnownJobs(ctx)
 	if err != nil {
@@ -241,15 +241,15 @@ func (e *remoteExecutor) collect(ctx context.Context, id string) error {
 		if err != nil {
 			return err
 		}
-		writing := strings.HasPrefix(path.Base(f.Name), storefiles.TempPrefix)
-		if !writing && !e.received[f.Name] && storefiles.IsOwnFile(f.Name) {
+		writing := strings.HasPrefix(path.Base(f.Name), mapreduce.TempPrefix)
+		if !writing && !e.received[f.Name] && mapreduce.IsOwnFile(f.Name) {
 			all = append(all, f.Name)
 		}
 	}
 	if len(all) == 0 {
 		return nil
 	}
-	shared, err := storefiles.HeldByOther(ctx, e.store, id, e.cluster)
+	shared, err := mapreduce.HeldByOther(ctx, e.store, id, e.cluster)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -25,8 +25,8 @@ func testRemoteCleanup(t *testing.T) {
 	e := &remoteExecutor{client: sdktest.NewCluster(t, 1).Client(), store: store, received: map[string]bool{}}
 	for _, holder := range []string{e.cluster(ctx), "0123abcd"} {
 		id := sdk.NewJobID()
-		dir := storefiles.JobDir(id)
-		hold := storefiles.Hold{Cluster: holder, Namespace: "0123456789abcdef", Job: id}
+		dir := mapreduce.JobDir(id)
+		hold := mapreduce.Hold{Cluster: holder, Namespace: "0123456789abcdef", Job: id}
 		mine := []string{dir + "invoice.pdf", dir + "map/out/notes.txt"}
 		all := []string{hold.On(id), mine[0], inputFile(id, "a"), dir + "map/out/0000000000800000", mine[1]}
 		for _, name := range all {

@@ -7,7 +7,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/wording"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -143,7 +143,7 @@ func batchCancelCmd(a *cli.App) *cobra.Command {
 				return a.PrintPreview(preview, "%d of the %d jobs of batch %s would be canceled",
 					preview.Jobs, answer.GetBatch().GetTotal(), id)
 			}
-			a.WarnOfListed(cmd.Context(), client, glance.Lister.PreviewBatch, namespace, id)
+			a.WarnOfListed(cmd.Context(), client, statusview.Lister.PreviewBatch, namespace, id)
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CancelBatch,
 				&apiv1.CancelBatchRequest{Id: id, Namespace: namespace, Reason: reason})
 			return a.Done(err, "batch %s is %s", id, answer.GetState())

@@ -11,12 +11,12 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -193,7 +193,7 @@ func (r *bulkRun) parse(cmd *cobra.Command) (err error) {
 
 func (r *bulkRun) run(ctx context.Context) error {
 	op := r.request.Operation
-	found, err := glance.PreviewOperation(cli.PreviewCall(ctx, r.client), r.request.Namespace, op)
+	found, err := statusview.PreviewOperation(cli.PreviewCall(ctx, r.client), r.request.Namespace, op)
 	if err != nil {
 		return err
 	}
@@ -222,7 +222,7 @@ func (r *bulkRun) run(ctx context.Context) error {
 	return r.follow(ctx)
 }
 
-func (r *bulkRun) warn(ctx context.Context, found *glance.Preview) {
+func (r *bulkRun) warn(ctx context.Context, found *statusview.Preview) {
 	if found.Skipped > 0 {
 		r.app.Note("skipping %d matching jobs: %s applies to %s", found.Skipped, r.name, r.appliesTo)
 	}
@@ -241,7 +241,7 @@ func (r *bulkRun) warn(ctx context.Context, found *glance.Preview) {
 }
 
 // noteFilter points out where the filter may select other jobs than were meant.
-func (r *bulkRun) noteFilter(found *glance.Preview) {
+func (r *bulkRun) noteFilter(found *statusview.Preview) {
 	filter := &r.filter.request
 	if _, notID := ulid.ParseStrict(filter.Text); filter.Text != "" && notID != nil {
 		r.app.Note("warning: %s", inexactTextHint)
@@ -263,7 +263,7 @@ func (r *bulkRun) noteFilter(found *glance.Preview) {
 func (r *bulkRun) compareTimes(ctx context.Context, byCreation uint64) {
 	op := proto.CloneOf(r.request.Operation)
 	op.Filter.Time.Of = "FINISHED"
-	other, err := glance.PreviewOperation(cli.PreviewCall(ctx, r.client), r.request.Namespace, op)
+	other, err := statusview.PreviewOperation(cli.PreviewCall(ctx, r.client), r.request.Namespace, op)
 	if err == nil && other.Jobs != byCreation {
 		r.app.Note("warning: --since and --until refer to when a job was created; with --time finished, "+
 			"they select %d jobs instead of %d", other.Jobs, byCreation)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
@@ -40,7 +40,7 @@ key or an earlier step, the answer follows it, and the last rows have the cause.
 }
 
 func explainTable(rows *output.Rows, answer *apiv1.ExplainTaskResponse) {
-	name := glance.TaskName(answer.GetStep(), answer.GetShard())
+	name := statusview.TaskName(answer.GetStep(), answer.GetShard())
 	rows.Add("job", answer.GetId(), answer.GetJobState())
 	rows.Add("task", name, answer.GetState())
 	if answer.GetStale() {
@@ -61,8 +61,8 @@ func explainTable(rows *output.Rows, answer *apiv1.ExplainTaskResponse) {
 	rows.Add()
 	rows.Add("WAITS FOR", "JOB", "REASON", "UNTIL", "DETAILS")
 	for _, b := range answer.GetChain() {
-		name, id := glance.BlockerName(answer, b), b.GetId()
-		for _, r := range glance.ChainReasons(answer, b) {
+		name, id := statusview.BlockerName(answer, b), b.GetId()
+		for _, r := range statusview.ChainReasons(answer, b) {
 			rows.Add(name, id, r.GetCode(), output.Until(r.GetUntilMs(), now), reasonText(r, now))
 			name, id = "", ""
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
@@ -55,7 +55,7 @@ func jobListCmd(a *cli.App) *cobra.Command {
 				return err
 			}
 			if n := answer.GetUnsearched(); n > 0 {
-				a.Note("warning: %s", glance.Unsearched(n, answer.GetUnsearchedJob()))
+				a.Note("warning: %s", statusview.Unsearched(n, answer.GetUnsearchedJob()))
 			}
 			if hint := filter.noMatchHint(); hint != "" && len(answer.GetJobs()) == 0 {
 				a.Note("note: %s", hint)
@@ -78,10 +78,10 @@ func jobListTable(rows *output.Rows, jobs []*apiv1.JobStatus) {
 	full := [][]string{{"ID", "WORKFLOW", "STATE", "AGE", "DURATION", "QUEUE", "ACTIVITY", "ERROR", "INPUT"}}
 	brief := [][]string{{"ID", "WORKFLOW", "STATE", "AGE", "INPUT", "NOTE"}}
 	for _, job := range jobs {
-		id, workflow, state := job.GetId(), job.GetWorkflow(), glance.JobState(job)
+		id, workflow, state := job.GetId(), job.GetWorkflow(), statusview.JobState(job)
 		age := output.Age(job.GetCreatedMs(), time.Now())
 		activity := cmp.Or(activityText(job.GetActivity()), replacedText(job), "-")
-		lastError := output.Dash(clip(glance.LastError(job), listedErrorBytes))
+		lastError := output.Dash(clip(statusview.LastError(job), listedErrorBytes))
 		input := output.Dash(job.GetInputPreview())
 		queue := output.Dash(job.GetQueue())
 		full = append(full, []string{id, workflow, state, age, jobDuration(job), queue, activity, lastError, input})
@@ -101,7 +101,7 @@ func jobListTable(rows *output.Rows, jobs []*apiv1.JobStatus) {
 func jobNote(job *apiv1.JobStatus) string {
 	activity := job.GetActivity()
 	if activity == nil {
-		return cmp.Or(replacedText(job), briefError(glance.LastError(job)))
+		return cmp.Or(replacedText(job), briefError(statusview.LastError(job)))
 	}
 	isHeld := strings.HasPrefix(activity.GetDetail(), "held at ") // it would look like an ordinary retry
 	if text := cmp.Or(job.GetError().GetMessage(), activity.GetLastError()); text != "" && !isHeld {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -81,7 +81,7 @@ func printLogLine(a *cli.App, e *apiv1.TaskLogEntry) error {
 		return a.Printer().Message(e, nil)
 	}
 	at := time.UnixMilli(e.GetLine().GetTimeMs()).UTC().Format("2006-01-02T15:04:05.000Z")
-	name := glance.TaskName(e.GetStep(), e.GetShard())
+	name := statusview.TaskName(e.GetStep(), e.GetShard())
 	if e.GetRun() > 0 {
 		name = fmt.Sprintf("run%d/%s", e.GetRun()+1, name)
 	}

@@ -5,11 +5,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -47,7 +47,7 @@ func previewJob(
 	if err != nil {
 		return err
 	}
-	found, err := glance.PreviewJobs(cli.PreviewCall(ctx, client), namespace, b.apiName(), id)
+	found, err := statusview.PreviewJobs(cli.PreviewCall(ctx, client), namespace, b.apiName(), id)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func previewJob(
 // hintAtChildren names the command for the children that an action on a parent leaves out. It still
 // works when the parent has been deleted.
 func (b bulkAction) hintAtChildren(
-	ctx context.Context, a *cli.App, client *apiclient.Client, found *glance.Preview, parent string,
+	ctx context.Context, a *cli.App, client *apiclient.Client, found *statusview.Preview, parent string,
 ) {
 	if !found.LeavesChildren() {
 		return

@@ -11,7 +11,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -198,7 +198,7 @@ func taskError(e *apiv1.TaskError) string {
 	if e == nil {
 		return "no error was recorded"
 	}
-	place := glance.TaskName(e.GetStep(), e.GetShard())
+	place := statusview.TaskName(e.GetStep(), e.GetShard())
 	if place != "" {
 		place += ": "
 	}
@@ -207,7 +207,7 @@ func taskError(e *apiv1.TaskError) string {
 
 // errNotFinished returns the error for a job that has no result yet.
 func errNotFinished(job *apiv1.JobStatus) error {
-	return fmt.Errorf("job %s is %s and has no result yet", job.GetId(), glance.JobState(job))
+	return fmt.Errorf("job %s is %s and has no result yet", job.GetId(), statusview.JobState(job))
 }
 
 // encodedNote describes a value that an SDK codec has encoded, or returns "" for a plain value. The

@@ -9,14 +9,14 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -141,7 +141,7 @@ func previewRerun(ctx context.Context, a *cli.App, client *apiclient.Client, q *
 	}
 	return a.Printer().Message(plan, func(rows *output.Rows) {
 		rows.Add("STEP", "ACTION", "REASON")
-		for _, row := range glance.RerunRows(plan.GetSteps()) {
+		for _, row := range statusview.RerunRows(plan.GetSteps()) {
 			rows.Add(row.Step, row.Action, row.Reason)
 		}
 	})

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
@@ -80,7 +80,7 @@ func jobStatusTable(rows *output.Rows, job *apiv1.JobStatus, input []byte) {
 	if key := job.GetKey(); key != "" {
 		rows.Add("key", key)
 	}
-	rows.Add("state", glance.JobState(job))
+	rows.Add("state", statusview.JobState(job))
 	if text := activityText(job.GetActivity()); text != "" {
 		rows.Add("activity", text)
 	}

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/dashboard/items"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -41,9 +41,9 @@ func newTracker(client *apiclient.Client, namespace, id string) *progress.Tracke
 
 // mapReduceReports returns the statistics of a job's map-reduces. It skips, with a note, those that
 // it cannot read, because the job's status is useful without them.
-func mapReduceReports(ctx context.Context, a *cli.App, client *apiclient.Client, job *apiv1.JobStatus) (reports []mrstats.Report) {
+func mapReduceReports(ctx context.Context, a *cli.App, client *apiclient.Client, job *apiv1.JobStatus) (reports []mapreduce.Report) {
 	result := newTracker(client, job.GetNamespace(), job.GetId()).Result
-	for _, m := range mrstats.Find(job) {
+	for _, m := range mapreduce.Find(job) {
 		report, err := m.Report(func(step *apiv1.StepStatus) ([]byte, error) { return result(ctx, step) })
 		if err != nil {
 			fmt.Fprintf(a.Err, "note: cannot read the statistics of %s: %v\n", m.Name, err)
@@ -55,16 +55,16 @@ func mapReduceReports(ctx context.Context, a *cli.App, client *apiclient.Client,
 }
 
 // exportNotices returns the notices about a job's output files, as far as it can read them.
-func exportNotices(ctx context.Context, a *cli.App, client *apiclient.Client, job *apiv1.JobStatus) mrstats.Counters {
+func exportNotices(ctx context.Context, a *cli.App, client *apiclient.Client, job *apiv1.JobStatus) mapreduce.Counters {
 	result := newTracker(client, job.GetNamespace(), job.GetId()).Result
-	notices, err := mrstats.ExportNotices(job, func(step *apiv1.StepStatus) ([]byte, error) { return result(ctx, step) })
+	notices, err := mapreduce.ExportNotices(job, func(step *apiv1.StepStatus) ([]byte, error) { return result(ctx, step) })
 	if err != nil {
 		fmt.Fprintf(a.Err, "note: cannot read the notices of the output: %v\n", err)
 	}
 	return notices
 }
 
-func noticeRows(rows *output.Rows, c mrstats.Counters) {
+func noticeRows(rows *output.Rows, c mapreduce.Counters) {
 	for _, notice := range c.ValueNotices() {
 		if notice.Value > 0 {
 			notice.Name += fmt.Sprintf(" (count %d)", notice.Value)
@@ -79,8 +79,8 @@ func runningSplits(
 	ctx context.Context, a *cli.App, client *apiclient.Client, job *apiv1.JobStatus,
 ) map[string][]*apiv1.Attempt {
 	all := map[string][]*apiv1.Attempt{}
-	for _, m := range mrstats.Find(job) {
-		running, err := items.LongestRunning(ctx, itemsAPI{client}, job.GetId(), job.GetNamespace(), m.Map)
+	for _, m := range mapreduce.Find(job) {
+		running, err := statusview.LongestRunning(ctx, itemsAPI{client}, job.GetId(), job.GetNamespace(), m.Map)
 		if err != nil {
 			fmt.Fprintf(a.Err, "note: cannot list the running splits of %s: %v\n", m.Name, err)
 		}
@@ -89,7 +89,7 @@ func runningSplits(
 	return all
 }
 
-// itemsAPI implements items.API with the command line's retries.
+// itemsAPI implements statusview.TaskAPI with the command line's retries.
 type itemsAPI struct{ client *apiclient.Client }
 
 func (i itemsAPI) ListTasks(ctx context.Context, q *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error) {
@@ -113,17 +113,17 @@ func runningSplitRows(rows *output.Rows, running []*apiv1.Attempt) {
 }
 
 // skewText describes the largest partition. It has the largest key once its reducer has finished.
-func skewText(r mrstats.Report) string {
+func skewText(r mapreduce.Report) string {
 	text := fmt.Sprintf("%.2f (the largest of %d partitions over their mean)", r.Skew, len(r.Partitions))
 	largest := slices.MaxFunc(r.Partitions,
-		func(a, b mrstats.Partition) int { return cmp.Compare(a.Records, b.Records) })
+		func(a, b mapreduce.Partition) int { return cmp.Compare(a.Records, b.Records) })
 	if largest.Input == "" {
 		return text
 	}
 	return text + ", with " + largest.Input
 }
 
-func mapReduceRows(rows *output.Rows, r mrstats.Report) {
+func mapReduceRows(rows *output.Rows, r mapreduce.Report) {
 	rows.Add()
 	rows.Add("map-reduce", r.Name)
 	for _, p := range r.Phases {
@@ -171,7 +171,7 @@ func mapReduceRows(rows *output.Rows, r mrstats.Report) {
 	rows.Add()
 	rows.Add("LARGEST PARTITION", "TIME", "SIZE", "RECORDS", "WORKER")
 	largest := slices.SortedStableFunc(slices.Values(r.Partitions),
-		func(a, b mrstats.Partition) int { return cmp.Compare(b.Records, a.Records) })
+		func(a, b mapreduce.Partition) int { return cmp.Compare(b.Records, a.Records) })
 	for _, p := range largest[:min(len(largest), partitionsShown)] {
 		took := "-"
 		if p.Done {
@@ -181,7 +181,7 @@ func mapReduceRows(rows *output.Rows, r mrstats.Report) {
 	}
 }
 
-func phaseText(p mrstats.Phase) string {
+func phaseText(p mapreduce.Phase) string {
 	switch {
 	case p.Total == 0:
 		return p.State

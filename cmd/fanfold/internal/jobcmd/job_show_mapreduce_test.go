@@ -3,13 +3,13 @@ package jobcmd
 import (
 	"testing"
 
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 )
 
 func TestSkewText_NamesTheKeyOfTheLargestPartition(t *testing.T) {
-	report := mrstats.Report{Skew: 1.8, Partitions: []mrstats.Partition{
-		{Records: 1, Task: mrstats.Task{Input: "key a (1 record)"}},
-		{Records: 9, Task: mrstats.Task{Input: "key b (8 records)"}},
+	report := mapreduce.Report{Skew: 1.8, Partitions: []mapreduce.Partition{
+		{Records: 1, Task: mapreduce.Task{Input: "key a (1 record)"}},
+		{Records: 9, Task: mapreduce.Task{Input: "key b (8 records)"}},
 	}}
 	const want = "1.80 (the largest of 2 partitions over their mean), with key b (8 records)"
 	if got := skewText(report); got != want {

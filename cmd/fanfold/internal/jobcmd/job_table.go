@@ -14,9 +14,8 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -63,7 +62,7 @@ func jobTableCmd(a *cli.App) *cobra.Command {
 				}
 			}
 			err = table.Print(cmd.Context(), output.PlainOnTerminal(a.Out), layout, limit)
-			if errors.Is(err, datamarker.ErrNeedsQuoting) {
+			if errors.Is(err, mapreduce.ErrNeedsQuoting) {
 				return exit.With(exit.Usage, "add --format csv or --format jsonl", err)
 			} else if err != nil && types != "" {
 				return exit.With(exit.Failure, "check that --types names the program's key and value types", err)
@@ -137,7 +136,7 @@ func readTable(ctx context.Context, client *apiclient.Client, namespace, id, ste
 // tableStep finds the table of a job whose result is something else, such as files or a top ten.
 func tableStep(job *apiv1.JobStatus) (string, error) {
 	var steps []string
-	found := mrstats.Find(job)
+	found := mapreduce.Find(job)
 	for _, m := range found {
 		steps = append(steps, m.Finish.GetName())
 	}

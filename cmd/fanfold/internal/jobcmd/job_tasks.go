@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
@@ -30,7 +30,7 @@ func jobTasksCmd(a *cli.App) *cobra.Command {
 			return a.Printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("STEP", "SHARD", "STATE", "ATTEMPTS", "CRASHES", "WORKER", "DUE", "ERROR")
 				for _, task := range answer.GetTasks() {
-					rows.Add(task.GetStep(), glance.ShardName(task.GetShard()), task.GetState(),
+					rows.Add(task.GetStep(), statusview.ShardName(task.GetShard()), task.GetState(),
 						attemptsStarted(task.GetAttempts(), task.GetState()), task.GetCrashes(),
 						output.Dash(task.GetWorker()), output.Until(task.GetDueMs(), time.Now()),
 						output.Dash(task.GetError().GetMessage()))
@@ -89,14 +89,14 @@ func jobAttemptsCmd(a *cli.App) *cobra.Command {
 					if t.GetErrorType() != "" {
 						text = rows.Error(t.GetErrorType(), t.GetErrorMessage())
 					}
-					add(t.GetRun()+1, t.GetStep(), glance.ShardName(t.GetShard()), t.GetRound(), t.GetNumber(), t.GetState(),
+					add(t.GetRun()+1, t.GetStep(), statusview.ShardName(t.GetShard()), t.GetRound(), t.GetNumber(), t.GetState(),
 						output.Dash(t.GetWorker()),
 						time.UnixMilli(t.GetBeganMs()).UTC().Format(time.RFC3339), took, text)
 				}
 			})
 			for _, t := range answer.GetAttempts() {
 				if stacks && t.GetErrorStack() != "" && a.Printer().Format.IsTable() {
-					fmt.Fprintf(a.Out, "\n%s attempt %d:\n    %s\n", glance.TaskName(t.GetStep(), t.GetShard()), t.GetNumber(),
+					fmt.Fprintf(a.Out, "\n%s attempt %d:\n    %s\n", statusview.TaskName(t.GetStep(), t.GetShard()), t.GetNumber(),
 						output.Indented(strings.TrimSpace(t.GetErrorStack())))
 				}
 			}

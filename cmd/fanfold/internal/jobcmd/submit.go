@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/dag/inputkey"
+	"github.com/fanfold/fanfold/dag/portable"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -146,7 +146,7 @@ func submitJob(ctx context.Context, a *cli.App, f submitFlags, args []string) er
 		return err
 	}
 	if u := options.Unique; u != nil && u.Key == "" {
-		u.ByValue = inputkey.InputKeyOfValue(input)
+		u.ByValue = portable.InputKeyOfValue(input)
 	}
 	job := &apiv1.Job{Id: f.id, Namespace: f.namespace, Workflow: f.workflow, Graph: dag.Encode(graph), Key: f.key, Options: options}
 	if err := f.job.fill(job); err != nil {

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 const (
@@ -25,7 +25,7 @@ const (
 // Tracker computes the bars of one job over time. The bars of a map-reduce's map and reduce phases
 // measure data instead of tasks, and show throughput and time remaining.
 type Tracker struct {
-	Result func(context.Context, *apiv1.StepStatus) ([]byte, error) // reads a step's result, like mrstats.Results
+	Result func(context.Context, *apiv1.StepStatus) ([]byte, error) // reads a step's result, like mapreduce.Results
 	Tasks  func(context.Context, *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error)
 
 	reports map[string]cachedReport
@@ -34,7 +34,7 @@ type Tracker struct {
 
 // cachedReport is a report with the status that it belongs to.
 type cachedReport struct {
-	mrstats.Report
+	mapreduce.Report
 	states  [4]string
 	tasks   [2]uint64
 	expires time.Time
@@ -75,7 +75,7 @@ func (t *Tracker) Bars(ctx context.Context, job *apiv1.JobStatus) []Bar {
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	found, widest := mrstats.Find(job), 0
+	found, widest := mapreduce.Find(job), 0
 	for _, bar := range bars {
 		widest = max(widest, min(len(bar.Label), labelWidth))
 	}
@@ -112,7 +112,7 @@ func (t *Tracker) Bars(ctx context.Context, job *apiv1.JobStatus) []Bar {
 // report returns the statistics of a map-reduce, and rereads them after a task has succeeded. With
 // thousands of splits they take megabytes, so within a phase, rereading is limited to a tenth of
 // the time.
-func (t *Tracker) report(ctx context.Context, m mrstats.MapReduce) (mrstats.Report, error) {
+func (t *Tracker) report(ctx context.Context, m mapreduce.MapReduce) (mapreduce.Report, error) {
 	known := t.reports[m.Plan.GetName()]
 	tasks := [2]uint64{m.Map.GetSucceeded(), m.Reduce.GetSucceeded()}
 	states := [4]string{m.Plan.GetState(), m.Map.GetState(), m.Shuffle.GetState(), m.Reduce.GetState()}

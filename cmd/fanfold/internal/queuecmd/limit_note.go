@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/fanfold/fanfold/cluster/offers"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -23,7 +23,7 @@ func noteUnmatched(ctx context.Context, a *cli.App, client *apiclient.Client, li
 		return
 	}
 	for _, s := range limits {
-		if note := offers.UnmatchedLimit(s.GetLimit(), answer.GetWorkers()); note != "" {
+		if note := statusview.UnmatchedLimit(s.GetLimit(), answer.GetWorkers()); note != "" {
 			fmt.Fprintln(a.Err, "note:", note)
 		}
 	}

@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -194,7 +194,7 @@ func queuePurgeCmd(a *cli.App) *cobra.Command {
 			if dryRun {
 				return previewPurge(ctx, a, client, name)
 			}
-			a.WarnOfListed(ctx, client, glance.Lister.PreviewPurge, name.GetNamespace(), name.GetQueue())
+			a.WarnOfListed(ctx, client, statusview.Lister.PreviewPurge, name.GetNamespace(), name.GetQueue())
 			if _, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.PurgeQueue, &apiv1.PurgeQueueRequest{Name: name}); err != nil {
 				return err
 			}

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -89,7 +89,7 @@ func (l load) rowsOf(label, queue, task string) (all [][]any) {
 			if t.GetQueue() != queue || t.GetTask() != task || attempts == 0 {
 				continue
 			}
-			busy := float64(sum.GetRunMs()) / float64(glance.RecordedMS(h, time.Now()))
+			busy := float64(sum.GetRunMs()) / float64(statusview.RecordedMS(h, time.Now()))
 			all = append(all, []any{
 				label, loadRanges[i].name, attempts, sum.GetFailed(), runTime(sum.GetRunMs() / attempts),
 				runTime(sum.GetRunMs()), fmt.Sprintf("%.2f", busy), runTime(uint64(sum.GetWaitP99Ms())),

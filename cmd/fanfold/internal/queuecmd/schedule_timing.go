@@ -9,12 +9,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/fanfold/fanfold/cluster/zones"
+	"github.com/fanfold/fanfold/cluster/tzdata"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // timingFlags are the flags that determine when a schedule runs.
@@ -123,7 +123,7 @@ func zoneOf(m *apiv1.Schedule) (*time.Location, error) {
 	case m.GetZone() == "" || m.GetZone() == "UTC":
 		return time.UTC, nil
 	}
-	rules, err := zones.Load(m.GetZone())
+	rules, err := tzdata.Load(m.GetZone())
 	if err != nil {
 		return nil, exit.With(exit.Usage, "", err)
 	}

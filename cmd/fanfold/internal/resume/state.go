@@ -17,8 +17,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/sdk/api/wire/syncfile"
 )
 
 // Key identifies a command line.
@@ -72,7 +72,7 @@ func Lock(dir string) (io.Closer, error) {
 
 // WriteFile replaces a file atomically, and syncs it.
 func WriteFile(path string, content []byte) error {
-	return syncfile.Replace(path, ".new-*", content, 0o600)
+	return atomicfile.Replace(path, ".new-*", content, 0o600)
 }
 
 // Unseen is the notice for a failed run that is resumed although nothing visible has changed.

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/fanfold/fanfold/cluster/plainjson"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/dag/wording"
 )
 
 // Every server flag can also be set by an environment variable or in a configuration file:
@@ -79,7 +79,7 @@ func resolveSettings(flags *pflag.FlagSet, names []string) ([]Setting, error) {
 			set(name, value, variable)
 		} else {
 			err := fmt.Errorf("unknown variable %s", variable)
-			if nearest := plainjson.Nearest(strings.ToLower(strings.TrimPrefix(variable, settingVariable)), variables); nearest != "" {
+			if nearest := wording.Nearest(strings.ToLower(strings.TrimPrefix(variable, settingVariable)), variables); nearest != "" {
 				err = fmt.Errorf("%w: did you mean %s%s?", err, settingVariable, strings.ToUpper(nearest))
 			}
 			errs = append(errs, err)
@@ -134,7 +134,7 @@ func rejectEmptySecret(path string) error {
 }
 
 func unknownKey(name string, known []string) error {
-	if nearest := plainjson.Nearest(name, known); nearest != "" {
+	if nearest := wording.Nearest(name, known); nearest != "" {
 		return fmt.Errorf("unknown key %q: did you mean %q?", name, nearest)
 	}
 	return fmt.Errorf("unknown key %q", name)

@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
-	"github.com/fanfold/fanfold/jepsen-lite/sandbox"
+	chaos "github.com/fanfold/fanfold/jepsen-lite/cli"
 )
 
 // checkChaos rejects flags that cannot be combined with --chaos.
@@ -65,7 +65,7 @@ func devChaos(ctx context.Context, a *cli.App, f devFlags, dir string) error {
 	if err != nil {
 		return err
 	}
-	report, err := sandbox.Run(ctx, sandbox.Config{
+	report, err := chaos.RunDev(ctx, chaos.DevConfig{
 		Dir: dir, Addresses: addresses, Command: []string{executable, "chaos"}, Seed: f.seed,
 		Note: a.Note,
 		Ready: func(api []string) {

@@ -6,14 +6,14 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/cluster"
-	"github.com/fanfold/fanfold/cluster/offers"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/filemap"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -93,7 +93,7 @@ func checkCommandWorkers(ctx context.Context, a *cli.App, task, note string) err
 	if err != nil {
 		return err
 	}
-	if need := (offers.Need{Task: task, Queue: filemap.CommandQueue}); need.Missing(answer.GetWorkers()) != "" {
+	if need := (statusview.Need{Task: task, Queue: filemap.CommandQueue}); need.Missing(answer.GetWorkers()) != "" {
 		fmt.Fprintln(a.Err, "note:", note)
 	}
 	return nil

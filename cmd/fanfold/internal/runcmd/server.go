@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster"
-	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -146,7 +145,7 @@ func serverCmd(a *cli.App) *cobra.Command {
 		"disable token authentication, to recover when all admin tokens are lost")
 	signIn.add(flags)
 	flags.BoolVar(&config.NoAudit, "no-audit", false, "disable the audit log (set on all nodes)")
-	userinput.DurationVar(flags, &config.ProxyGrace, "proxy-grace", api.DefaultProxyGrace,
+	userinput.DurationVar(flags, &config.ProxyGrace, "proxy-grace", cluster.DefaultProxyGrace,
 		"how long a proxied, relayed or polling worker may take to reconnect before its tasks run elsewhere")
 	flags.BoolVar(&config.NoGivingWay, "no-giving-way", false,
 		"disable throttling of namespaces that flood the cluster (set on all nodes)")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/fanfold/fanfold/cluster/people"
+	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 )
 
@@ -18,7 +18,7 @@ type signInFlags struct {
 	user, groups   string
 	legacyRules    bool
 
-	provider   people.Provider
+	provider   cluster.SSOProvider
 	secretFile string
 }
 
@@ -46,14 +46,14 @@ func (f *signInFlags) add(flags *pflag.FlagSet) {
 }
 
 // config returns the sign-in configuration, or nil if no sign-in method is set.
-func (f *signInFlags) config() (*people.People, error) {
+func (f *signInFlags) config() (*cluster.SSO, error) {
 	if len(f.proxies) == 0 && f.provider.Issuer == "" {
 		if len(f.roles) > 0 {
 			return nil, exit.Usagef("--people-roles requires a sign-in method: --people-proxy or --oidc-issuer")
 		}
 		return nil, nil
 	}
-	p := &people.People{LegacyRules: f.legacyRules}
+	p := &cluster.SSO{LegacyRules: f.legacyRules}
 	if f.provider.Issuer != "" {
 		if f.secretFile != "" {
 			secret, err := os.ReadFile(f.secretFile)
@@ -68,7 +68,7 @@ func (f *signInFlags) config() (*people.People, error) {
 		p.Provider = &f.provider
 	}
 	if len(f.proxies) > 0 {
-		p.Proxy = &people.Proxy{User: f.user, Groups: f.groups}
+		p.Proxy = &cluster.SSOProxy{User: f.user, Groups: f.groups}
 	}
 	for _, text := range f.proxies {
 		at, err := netip.ParsePrefix(text)
@@ -81,7 +81,7 @@ func (f *signInFlags) config() (*people.People, error) {
 		p.Proxy.At = append(p.Proxy.At, at)
 	}
 	for _, text := range f.roles {
-		r, err := people.ParseRule(text)
+		r, err := cluster.ParseSSORule(text)
 		if err != nil {
 			return nil, exit.Usagef("--people-roles: %v", err)
 		}
@@ -94,7 +94,7 @@ func (f *signInFlags) config() (*people.People, error) {
 }
 
 // logRules shows how the node reads each rule, because a name without a prefix is ambiguous.
-func logRules(logger *slog.Logger, p *people.People) {
+func logRules(logger *slog.Logger, p *cluster.SSO) {
 	if p == nil {
 		return
 	}

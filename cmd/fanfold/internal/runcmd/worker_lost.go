@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -30,7 +30,7 @@ func listLostWorkers(ctx context.Context, a *cli.App, client *apiclient.Client, 
 				if t.GetDead() {
 					outcome = "dead"
 				}
-				rows.Add("", "", "", "", "", "", outcome+": "+glance.LostTask(t)+" of job "+t.GetJob())
+				rows.Add("", "", "", "", "", "", outcome+": "+statusview.LostTask(t)+" of job "+t.GetJob())
 			}
 		}
 	})

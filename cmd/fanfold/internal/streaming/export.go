@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/offers"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/api/streamexport"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -154,7 +154,7 @@ func (s *session) export(
 	switch {
 	case err == nil:
 		return probe, checkParts(ctx, destination, files)
-	case strings.Contains(err.Error(), datamarker.TakenOver): // writing from here would replace newer rows
+	case strings.Contains(err.Error(), mapreduce.TakenOver): // writing from here would replace newer rows
 		return probe, fmt.Errorf("%s: %w", s.Output, errTakenOver)
 	}
 	return probe, err
@@ -257,7 +257,7 @@ func countTasks(status *sdk.JobStatus) (n taskCounts) {
 func (s *session) lacksExporter(ctx context.Context) bool {
 	request := &apiv1.ListWorkersRequest{Namespace: s.namespace(ctx)}
 	answer, err := call(ctx, s.client, apiv1connect.FanfoldClient.ListWorkers, request)
-	need := offers.Need{Task: exportName(layouts[s.Compress]) + ".write", Queue: s.RemoteQueue}
+	need := statusview.Need{Task: exportName(layouts[s.Compress]) + ".write", Queue: s.RemoteQueue}
 	return err == nil && need.Missing(answer.GetWorkers()) != ""
 }
 

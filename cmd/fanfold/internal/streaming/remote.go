@@ -14,7 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -77,7 +77,7 @@ func (d *workDir) prepare(ctx context.Context) (_ string, err error) {
 	unreachable := func(name string, err error) error {
 		return fmt.Errorf("worker %s cannot get %s from data store %s: set %s on all workers and for `fanfold mapreduce` "+
 			"to a directory or bucket that they share: %w",
-			sdk.Info(ctx).Worker, name, d.spec.Store, datamarker.StoreVariable, err)
+			sdk.Info(ctx).Worker, name, d.spec.Store, mapreduce.StoreVariable, err)
 	}
 	names, err := d.names(ctx)
 	if err != nil {

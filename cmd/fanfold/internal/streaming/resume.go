@@ -12,8 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/api/streamexport"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -125,7 +124,7 @@ func (s *session) whyStartOver(earlier checkpoint, status *sdk.JobStatus) string
 	case earlier.Remote != s.checkpoint.Remote:
 		return "a command, an option or the list of shipped files" + since
 	// A job keeps the data store that it was planned with, and the workers' setting is not visible.
-	case strings.Contains(status.GetError().GetMessage(), datamarker.StoreVariable):
+	case strings.Contains(status.GetError().GetMessage(), mapreduce.StoreVariable):
 		return "the last run did not reach its data store"
 	}
 	return ""
@@ -203,7 +202,7 @@ func (s *session) removeFiles(ctx context.Context, c checkpoint) error {
 	for _, job := range slices.Compact([]string{c.Job, c.Origin}) {
 		if err == nil && job != "" {
 			// The node cannot be asked: it has stopped, or has replaced the one that ran the job.
-			_, err = storefiles.ClearJob(ctx, store, storefiles.JobDir(job), nil)
+			_, err = mapreduce.ClearJob(ctx, store, mapreduce.JobDir(job), nil)
 		}
 	}
 	if c.Store != s.checkpoint.Store {

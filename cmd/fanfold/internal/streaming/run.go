@@ -20,7 +20,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/api/streamexport"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -227,7 +227,7 @@ const hashedAtOnce = 64 << 20
 // runRemote follows the job, and replaces it once if a worker needs hashes that it lacks.
 func (s *session) runRemote(ctx context.Context, since time.Time) error {
 	failed := s.followRemote(ctx, since)
-	if failed == nil || !strings.Contains(failed.Error(), datamarker.UnverifiedCopy) {
+	if failed == nil || !strings.Contains(failed.Error(), mapreduce.UnverifiedCopy) {
 		return failed
 	}
 	if now, err := s.inputVersion(ctx); err != nil || now != s.checkpoint.Inputs {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 )
 
 // Tasks wait for minutes for a busy bucket. Without a note, the command would seem to hang.
@@ -15,7 +15,7 @@ import (
 // waitNoteInterval is the least time between two notes, since every worker logs the same wait.
 const waitNoteInterval = 25 * time.Second
 
-func isWait(line string) bool { return strings.HasPrefix(line, datamarker.StoreWait) }
+func isWait(line string) bool { return strings.HasPrefix(line, mapreduce.StoreWait) }
 
 func (s *session) noteWait(line string) {
 	s.mu.Lock()

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/fsm/cron"
+	"github.com/fanfold/fanfold/fsm"
 )
 
 var offered = regexp.MustCompile(`--cron '([^']*)'`)
@@ -28,7 +28,7 @@ func TestCronHint_OffersWhatIsTaken(t *testing.T) {
 		"@every 5m":          "--every 5m",
 		"0 */120 * * * *":    "--cron '0 */2 * * *'",
 	} {
-		if _, err := cron.Parse(expr, ""); err == nil {
+		if _, err := fsm.ParseCron(expr, ""); err == nil {
 			t.Errorf("%q is taken: it needs no hint", expr)
 		}
 		hint := CronHint(expr)
@@ -36,7 +36,7 @@ func TestCronHint_OffersWhatIsTaken(t *testing.T) {
 			t.Errorf("%q: the hint is %q, want %q", expr, hint, want)
 		}
 		for _, m := range offered.FindAllStringSubmatch(hint, -1) {
-			if _, err := cron.Parse(m[1], ""); err != nil {
+			if _, err := fsm.ParseCron(m[1], ""); err != nil {
 				t.Errorf("%q: the hint offers what is refused: %v", expr, err)
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/fanfold/fanfold/dag/jsonsyntax"
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // JSON returns the JSON document in raw, without surrounding white space. An error names the line,
@@ -74,17 +74,17 @@ func unpairedSurrogate(doc []byte) int {
 
 // position formats the line and column of a byte offset. Columns count characters.
 func position(text []byte, at int) string {
-	line, column := jsonsyntax.Position(text, at)
+	line, column := portable.Position(text, at)
 	return fmt.Sprintf("line %d, column %d", line, column)
 }
 
 // diagnose returns the offset and cause of the first error in invalid JSON.
 func diagnose(text []byte) (at int, cause string) {
-	failed := jsonsyntax.CheckJSON(text)
+	failed := portable.CheckJSON(text)
 	if failed == nil {
 		return 0, "invalid JSON"
 	}
-	if failed.Context == jsonsyntax.Truncated && bytes.ContainsAny(text, `"[{`) {
+	if failed.Context == portable.Truncated && bytes.ContainsAny(text, `"[{`) {
 		end := len(bytes.TrimRightFunc(text, unicode.IsSpace))
 		return end, "unexpected end of input: a closing quote, bracket or brace is missing"
 	}
@@ -92,7 +92,7 @@ func diagnose(text []byte) (at int, cause string) {
 	c, _ := utf8.DecodeRune(text[at:])
 	before := bytes.TrimRightFunc(text[:at], unicode.IsSpace)
 	switch {
-	case failed.Context == jsonsyntax.TooDeep:
+	case failed.Context == portable.TooDeep:
 		return at, "nested too deeply: the maximum is 10000 levels"
 	case (c == '}' || c == ']' || c == ',') && bytes.HasSuffix(before, []byte(",")):
 		return len(before) - 1, "extra comma: remove it"
@@ -102,18 +102,18 @@ func diagnose(text []byte) (at int, cause string) {
 		return at, `single-quoted string: JSON requires "double quotes"`
 	case strings.ContainsRune("“”„‟‘’«»", c):
 		return at, fmt.Sprintf(`typographic quote (%c): JSON requires the plain "`, c)
-	case c == '\n' && failed.Context == jsonsyntax.InString:
+	case c == '\n' && failed.Context == portable.InString:
 		return at, `line break inside a string: use \n, or close the quote`
-	case c == '\t' && failed.Context == jsonsyntax.InString:
+	case c == '\t' && failed.Context == portable.InString:
 		return at, `tab inside a string: use \t`
-	case failed.Context == jsonsyntax.InEscape, failed.Context == jsonsyntax.InHexEscape:
+	case failed.Context == portable.InEscape, failed.Context == portable.InHexEscape:
 		return max(0,
 			bytes.LastIndexByte(text[:at], '\\')), `unescaped backslash inside a string, as in a Windows path: use \\`
 	case c >= '0' && c <= '9' && bytes.HasSuffix(text[:at], []byte("0")):
 		return at - 1, `number with a leading 0: remove the 0, or put the value in "quotes"`
 	case c > unicode.MaxASCII && (unicode.IsSpace(c) || unicode.Is(unicode.Cf, c)):
 		return at, fmt.Sprintf("invisible character (%U): remove it, or use a plain space", c)
-	case failed.Context == jsonsyntax.AfterDocument:
+	case failed.Context == portable.AfterDocument:
 		return at, fmt.Sprintf("unexpected %q after the end of the document", c)
 	}
 	if start, word := wordAround(text, at); word != "" {

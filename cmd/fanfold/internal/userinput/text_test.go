@@ -6,7 +6,7 @@ import (
 	"testing"
 	"unicode/utf16"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func utf16Of(order binary.AppendByteOrder, text string) string {
@@ -77,8 +77,8 @@ func TestJSON_MistakesHavePlaceAndCause(t *testing.T) {
 }
 
 func FuzzJSON(f *testing.F) {
-	seeds := fuzz.FuzzSeeds(`{"a":1,}`, "\xff\xfe1\x00", "\ufeff[1, {\"a\": null}]\r\n")
-	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, raw []byte) {
+	seeds := testrun.FuzzSeeds(`{"a":1,}`, "\xff\xfe1\x00", "\ufeff[1, {\"a\": null}]\r\n")
+	testrun.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, raw []byte) {
 		doc, err := JSON(raw)
 		if err == nil {
 			if again, err := JSON(doc); err != nil || string(again) != string(doc) {

@@ -19,7 +19,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
@@ -199,7 +199,7 @@ func (c Claim) IsPublishing(ctx context.Context, scope Scope) (bool, error) {
 
 // Release removes the claim, what killed attempts have left of it, and the export's intents.
 func (c Claim) Release(ctx context.Context) error {
-	for file, err := range c.Destination.List(ctx, storefiles.TempPrefix+filePrefix+c.Owner.ID) {
+	for file, err := range c.Destination.List(ctx, mapreduce.TempPrefix+filePrefix+c.Owner.ID) {
 		if err != nil {
 			return err
 		}

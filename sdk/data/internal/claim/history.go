@@ -14,7 +14,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
@@ -56,7 +56,7 @@ type record struct {
 }
 
 // dayDir sorts by time, so that neither a retry nor a sweep lists the whole history.
-func dayDir(t time.Time) string { return storefiles.ExportsDir + t.UTC().Format(time.DateOnly) + "/" }
+func dayDir(t time.Time) string { return mapreduce.ExportsDir + t.UTC().Format(time.DateOnly) + "/" }
 
 func (h History) prefix(started time.Time) string {
 	return fmt.Sprintf("%s%016x-", dayDir(started), xxhash.Sum64String(path.Clean(h.folder)))
@@ -151,14 +151,14 @@ func (h History) CheckRetry(ctx context.Context, retried *apiv1.KnownJob, scope 
 // SweepHistory deletes the expired records in a data store.
 func SweepHistory(ctx context.Context, blobs store.Store) error {
 	kept := dayDir(time.Now().Add(-historyKeep))
-	for file, err := range blobs.List(ctx, storefiles.ExportsDir) {
+	for file, err := range blobs.List(ctx, mapreduce.ExportsDir) {
 		if errors.Is(err, fs.ErrPermission) { // a policy for release 0.6 does not have the prefix
 			return nil
 		}
 		if err != nil || file.Name >= kept {
 			return err
 		}
-		if storefiles.IsOwnFile(file.Name) {
+		if mapreduce.IsOwnFile(file.Name) {
 			if err := blobs.Remove(ctx, file.Name); err != nil {
 				return err
 			}

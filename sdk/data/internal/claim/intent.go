@@ -11,7 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -22,7 +22,7 @@ const lateWindow = 30 * time.Minute
 
 // An intent is named like a temporary file of its export's claim. Every release therefore skips it
 // as input, and Release deletes it.
-const intentPrefix = storefiles.TempPrefix + filePrefix
+const intentPrefix = mapreduce.TempPrefix + filePrefix
 
 var intentFile = regexp.MustCompile(`^` + regexp.QuoteMeta(intentPrefix) + `(\d{12})-\d+$`)
 

@@ -20,7 +20,7 @@ import (
 )
 
 // IDLen is the number of digits in an owner's ID. They must fit into the temporary name of a staged
-// file; see storefiles.TempNameLen.
+// file; see mapreduce.TempNameLen.
 const IDLen = 12
 
 // LastStep is the name of the step with which an export job's claim ends.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
@@ -154,7 +154,7 @@ func (c Claim) Heartbeat(ctx context.Context) (stop func()) {
 }
 
 // ErrLost is the error of Check for a claim that is gone.
-var ErrLost = errors.New(datamarker.TakenOver + ": submit a new job to replace it. " +
+var ErrLost = errors.New(mapreduce.TakenOver + ": submit a new job to replace it. " +
 	"If there was none, note that all workers have to share this folder")
 
 // Check fails permanently unless the export still has the turn that it took under the given ID.

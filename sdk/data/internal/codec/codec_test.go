@@ -15,7 +15,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
@@ -135,8 +134,8 @@ func TestSharing_ReadsWhatWasWritten(t *testing.T) {
 // FuzzCodecs checks that any bytes are either reported as damaged or out of range, or decode to a
 // value that survives a round trip.
 func FuzzCodecs(f *testing.F) {
-	seeds := fuzz.FuzzSeeds("\x03\x01x\x00\x05hello", "\x03\x0a\x03\xc8\x01", "\xc8\x01", "\x80\x00\x00\x00\x00\x00\x00\x05")
-	fuzz.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
+	seeds := testrun.FuzzSeeds("\x03\x01x\x00\x05hello", "\x03\x0a\x03\xc8\x01", "\xc8\x01", "\x80\x00\x00\x00\x00\x00\x00\x05")
+	testrun.FuzzBatch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
 		damagedOrStable(t, ForValue[[]string](), b)
 		damagedOrStable(t, ForValue[[]int](), b)
 		damagedOrStable(t, ForValue[int16](), b)

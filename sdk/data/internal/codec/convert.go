@@ -7,7 +7,7 @@ import (
 	"reflect"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
@@ -123,7 +123,7 @@ func (c conversion) fromSchema(schema string) (rewrite, error) {
 	changes := from.ChangesTo(c.to.Type, "the "+c.what)
 	reportOnce := func(list *[]rowcodec.Change) {
 		for _, change := range *list {
-			c.notices.About(mrstats.Changed, change.Field, change.Field+" "+change.Text, 0)
+			c.notices.About(mapreduce.Changed, change.Field, change.Field+" "+change.Text, 0)
 		}
 		*list = nil
 	}

@@ -16,7 +16,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
@@ -139,10 +139,10 @@ func escapeFormulas(cells []string) {
 func writeLine(to *bufio.Writer, cells []string) error {
 	for i, cell := range cells {
 		if strings.Contains(cell, "\n") {
-			return fmt.Errorf("it has a line ending, and would become two lines: %w", datamarker.ErrNeedsQuoting)
+			return fmt.Errorf("it has a line ending, and would become two lines: %w", mapreduce.ErrNeedsQuoting)
 		}
 		if len(cells) > 1 && strings.Contains(cell, "\t") {
-			return fmt.Errorf("column %d has a tab, and would be two columns: %w", i+1, datamarker.ErrNeedsQuoting)
+			return fmt.Errorf("column %d has a tab, and would be two columns: %w", i+1, mapreduce.ErrNeedsQuoting)
 		}
 		if i > 0 {
 			_ = to.WriteByte('\t')

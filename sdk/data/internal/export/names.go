@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 )
 
@@ -22,7 +22,7 @@ import (
 // with the ID of its export's claim; see package claim.
 
 var (
-	tempPrefix = regexp.QuoteMeta(storefiles.TempPrefix)
+	tempPrefix = regexp.QuoteMeta(mapreduce.TempPrefix)
 	partName   = regexp.MustCompile(`^part-\d{5}(\..+)$`)
 	ownerID    = regexp.MustCompile(fmt.Sprintf(`\d{%d}`, claim.IDLen))
 	// A staged file or a marker has a temporary name of its own while it is written.
@@ -34,14 +34,14 @@ var (
 func Part(n int, extension string) string { return fmt.Sprintf("part-%05d%s", n, extension) }
 
 // Marker returns the name of the marker. No random number is printed as 00.
-func Marker(extension string) string { return storefiles.TempPrefix + Part(0, extension) + "-00" }
+func Marker(extension string) string { return mapreduce.TempPrefix + Part(0, extension) + "-00" }
 
 func isMarker(name string) bool { return path.Base(name) == Marker(HiddenExtension(name)) }
 
 // Staged returns a new hidden name for a part, in the same directory.
 func Staged(part string, owner claim.Owner) string {
 	dir, base := path.Split(part)
-	return fmt.Sprintf("%s%s%s-%s%d", dir, storefiles.TempPrefix, base, owner.ID, rand.Uint32())
+	return fmt.Sprintf("%s%s%s-%s%d", dir, mapreduce.TempPrefix, base, owner.ID, rand.Uint32())
 }
 
 // ownerOf returns the ID in the name of a staged file or of its temporary file, or "". The numbers
@@ -54,7 +54,7 @@ func Published(name string) string {
 		return name
 	}
 	dir, base := path.Split(name)
-	return dir + base[len(storefiles.TempPrefix):strings.LastIndexByte(base, '-')]
+	return dir + base[len(mapreduce.TempPrefix):strings.LastIndexByte(base, '-')]
 }
 
 // SplitPart returns the directory, with its final slash, and the extension of a part. The extension

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
@@ -149,7 +149,7 @@ func (c Contents) NewestPart() (newest time.Time) {
 
 // topPrefixes select our files, Spark's and DuckDB's in the destination itself. That may be the top
 // of a large bucket, or have the job's inputs.
-var topPrefixes = []string{"part-", "data_0.", storefiles.TempPrefix}
+var topPrefixes = []string{"part-", "data_0.", mapreduce.TempPrefix}
 
 var dataName = regexp.MustCompile(`(?i)(^|/)part-[^/]*$|\.(csv|tsv|txt|json|jsonl|ndjson|parquet|orc|avro)(\.\w+)?$`)
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
@@ -44,7 +44,7 @@ func (d Destination) Succeed(ctx context.Context, hasDirectories bool) error {
 
 // isComplete reports whether no marker withholds _SUCCESS.
 func (d Destination) isComplete(ctx context.Context, hasDirectories bool) (bool, error) {
-	files := d.Store.List(ctx, storefiles.TempPrefix)
+	files := d.Store.List(ctx, mapreduce.TempPrefix)
 	if hasDirectories {
 		files = d.dataSet(ctx)
 	}

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
@@ -33,7 +33,7 @@ func (f File) shownPath() string { return printable(f.Path[max(0, len(f.Path)-ma
 // although its format has changed.
 func (f File) AllSkipped() {
 	if f.Path != "" && !f.Partial {
-		f.About(mrstats.Input, "skipped", "all records of a file were skipped: see the list of bad records", 1)
+		f.About(mapreduce.Input, "skipped", "all records of a file were skipped: see the list of bad records", 1)
 	}
 }
 
@@ -42,11 +42,11 @@ func (f File) Decoded(d *format.Decoder) {
 	directories := format.PartitionOf(f.Path)
 	f.Boundary.Decoded(d, directories)
 	for _, use := range d.FieldUse() {
-		forms := map[string]mrstats.Form{}
+		forms := map[string]mapreduce.Form{}
 		for _, name := range unfilled(slices.Concat(use.Unfilled, use.NullText), directories) {
-			forms[name] = mrstats.Missing
+			forms[name] = mapreduce.Missing
 		}
-		f.Filled(use.Type.String(), forms, mrstats.Plain)
+		f.Filled(use.Type.String(), forms, mapreduce.Plain)
 		f.Gaps(unfilled(use.Gaps, directories)...)
 	}
 }
@@ -56,14 +56,14 @@ func (f File) EmptyCells(empty map[string]int64, rows int64) {
 	if rows == 0 {
 		return
 	}
-	forms := map[string]mrstats.Form{}
+	forms := map[string]mapreduce.Form{}
 	for _, field := range slices.Sorted(maps.Keys(empty)) {
 		f.Gaps(field)
 		if empty[field] == rows {
-			forms[field] = mrstats.Missing
+			forms[field] = mapreduce.Missing
 		}
 	}
-	f.Filled("row", forms, mrstats.Plain)
+	f.Filled("row", forms, mapreduce.Plain)
 }
 
 // Gaps notes fields that need a value, and have none in some of the file's records.
@@ -71,24 +71,24 @@ func (f File) Gaps(fields ...string) {
 	f.set.mu.Lock()
 	defer f.set.mu.Unlock()
 	for _, field := range fields {
-		f.set.gaps.Add(mrstats.Gaps{printable(field, maxName): f.shownPath()})
+		f.set.gaps.Add(mapreduce.Gaps{printable(field, maxName): f.shownPath()})
 	}
 }
 
 // Gaps returns what File.Gaps has noted.
-func (s *Set) Gaps() mrstats.Gaps {
+func (s *Set) Gaps() mapreduce.Gaps {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return maps.Clone(s.gaps)
 }
 
 // Filled notes how the file has filled the fields of a record. Those not in forms have others.
-func (f File) Filled(record string, forms map[string]mrstats.Form, others mrstats.Form) {
-	r := mrstats.Reading{
+func (f File) Filled(record string, forms map[string]mapreduce.Form, others mapreduce.Form) {
+	r := mapreduce.Reading{
 		Record:  f.text(printable(record, maxName)),
 		File:    f.shownPath(),
 		Partial: f.Partial,
-		Forms:   map[string]mrstats.Form{},
+		Forms:   map[string]mapreduce.Form{},
 		Others:  others,
 	}
 	for field, form := range forms {
@@ -97,12 +97,12 @@ func (f File) Filled(record string, forms map[string]mrstats.Form, others mrstat
 		}
 	}
 	if !f.set.addReading(r) {
-		f.About(mrstats.Input, "uncompared", "the files have too many different columns to compare them all", 0)
+		f.About(mapreduce.Input, "uncompared", "the files have too many different columns to compare them all", 0)
 	}
 }
 
 // addReading reports whether there was room for the reading, if it needs any.
-func (s *Set) addReading(r mrstats.Reading) bool {
+func (s *Set) addReading(r mapreduce.Reading) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !r.AddsTo(s.readings) {
@@ -121,7 +121,7 @@ func (s *Set) addReading(r mrstats.Reading) bool {
 }
 
 // Readings returns what File.Filled has noted.
-func (s *Set) Readings() []mrstats.Reading {
+func (s *Set) Readings() []mapreduce.Reading {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.readings)

@@ -85,7 +85,7 @@ import (
 	"sync"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
@@ -99,12 +99,12 @@ const (
 // Set collects the notices of one pass over some records. It is safe for concurrent use.
 type Set struct {
 	mu    sync.Mutex
-	total mrstats.Counters
+	total mapreduce.Counters
 	log   *slog.Logger // set if no task's result will carry the notices
 
-	readings     []mrstats.Reading
+	readings     []mapreduce.Reading
 	readingBytes int
-	gaps         mrstats.Gaps
+	gaps         mapreduce.Gaps
 }
 
 type contextKey struct{}
@@ -130,7 +130,7 @@ func In(ctx context.Context) *Set {
 func Keep(ctx context.Context) context.Context { return context.WithValue(ctx, contextKey{}, In(ctx)) }
 
 // Counters returns a copy of the notices so far.
-func (s *Set) Counters() (c mrstats.Counters) {
+func (s *Set) Counters() (c mapreduce.Counters) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.Add(s.total)
@@ -138,7 +138,7 @@ func (s *Set) Counters() (c mrstats.Counters) {
 }
 
 // Merge adds the notices of another Set.
-func (s *Set) Merge(c mrstats.Counters) {
+func (s *Set) Merge(c mapreduce.Counters) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.total.Add(c)
@@ -153,14 +153,14 @@ func (s *Set) add(text string, n int64) {
 		return
 	}
 	before := len(s.total.Noticed)
-	s.total.Add(mrstats.Counters{Noticed: map[string]int64{text: n}})
+	s.total.Add(mapreduce.Counters{Noticed: map[string]int64{text: n}})
 	if s.log != nil && len(s.total.Noticed) > before {
 		s.log.Warn(text)
 	}
 }
 
 // Log writes notices as warnings.
-func Log(log *slog.Logger, notices []mrstats.Counter) {
+func Log(log *slog.Logger, notices []mapreduce.Counter) {
 	for _, n := range notices {
 		if n.Value == 0 {
 			log.Warn(n.Name)
@@ -183,11 +183,11 @@ func (s *Set) At(name string) Boundary { return Boundary{set: s, name: name} }
 func (b Boundary) Add(text string, n int64) { b.set.add(b.text(text), n) }
 
 // About is like Add for a notice about n values of a field.
-func (b Boundary) About(kind mrstats.Kind, field, text string, n int64) {
+func (b Boundary) About(kind mapreduce.Kind, field, text string, n int64) {
 	b.set.add(b.labeled(kind, field, text), n)
 }
 
-func (b Boundary) labeled(kind mrstats.Kind, field, text string) string {
+func (b Boundary) labeled(kind mapreduce.Kind, field, text string) string {
 	return kind.Label(printable(field, maxName), b.text(text))
 }
 
@@ -201,7 +201,7 @@ func printable(text string, limit int) string {
 // Unread reports fields for which a file has values that cannot be read into them.
 func (b Boundary) Unread(fields []format.Omitted) {
 	for _, f := range fields {
-		b.About(mrstats.Lost, f.Path, f.Path+" is not read, because "+f.Reason, 0)
+		b.About(mapreduce.Lost, f.Path, f.Path+" is not read, because "+f.Reason, 0)
 	}
 }
 
@@ -211,7 +211,7 @@ func (b Boundary) Decoded(d *format.Decoder, directories format.Partition) {
 	for _, use := range d.FieldUse() {
 		b.Unread(use.Unread)
 		record := b.text(printable(use.Type.String(), maxName))
-		b.set.Merge(mrstats.Counters{Unfilled: map[string][]string{record: unfilled(use.Unfilled, directories)}})
+		b.set.Merge(mapreduce.Counters{Unfilled: map[string][]string{record: unfilled(use.Unfilled, directories)}})
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
@@ -79,7 +79,7 @@ func declaresMarshaler(t reflect.Type) bool {
 func (b Boundary) CheckMapKey(t reflect.Type) {
 	if how := comparesIdentity(t); how != "" {
 		const text = "a Go map compares %s, so keys of type %.120v may not be found: use data.SharedLookup"
-		b.About(mrstats.Key, t.String(), fmt.Sprintf(text, how, t), 0)
+		b.About(mapreduce.Key, t.String(), fmt.Sprintf(text, how, t), 0)
 	}
 }
 
@@ -110,7 +110,7 @@ var canonicalTypes = []string{"big.Int", "big.Rat"}
 func (b Boundary) marshaledKey(verb string, t reflect.Type) {
 	const text = "keys %s by the text that the marshaler of %.120v writes, not by their value: " +
 		"use a plain number, string or time.Time instead"
-	b.About(mrstats.Key, t.String(), fmt.Sprintf(text, verb, t), 0)
+	b.About(mapreduce.Key, t.String(), fmt.Sprintf(text, verb, t), 0)
 }
 
 func comparesIdentity(t reflect.Type) (how string) {

@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 )
@@ -123,7 +123,7 @@ func (c compiler) compile(p place) Check {
 
 // when returns a Check that counts the values of a field for which changes is true.
 func (c compiler) when(changes func(reflect.Value) bool, field, text string) Check {
-	return c.counting(changes, c.labeled(mrstats.Changed, field, field+" "+text))
+	return c.counting(changes, c.labeled(mapreduce.Changed, field, field+" "+text))
 }
 
 func (b Boundary) counting(lost func(reflect.Value) bool, text string) Check {
@@ -143,7 +143,7 @@ func (c compiler) text(p place) Check {
 		return func(v reflect.Value) {
 			if strings.ContainsRune(v.String(), utf8.RuneError) {
 				const text = " has U+FFFD, by which JSON replaces bytes that are not UTF-8: use []byte"
-				c.About(mrstats.Changed, p.name, p.name+text, 0)
+				c.About(mapreduce.Changed, p.name, p.name+text, 0)
 			}
 		}
 	}
@@ -226,10 +226,10 @@ func (c compiler) promoted(p place) Check {
 func (c compiler) omitted(p place, f format.Omitted) Check {
 	text := f.Path + " is lost, because " + f.Reason
 	if p.medium == Decoded {
-		c.About(mrstats.Lost, f.Path, text, 0)
+		c.About(mapreduce.Lost, f.Path, text, 0)
 		return nil
 	}
-	return inField(f.Index, c.counting(hasContent, c.labeled(mrstats.Lost, f.Path, text)))
+	return inField(f.Index, c.counting(hasContent, c.labeled(mapreduce.Lost, f.Path, text)))
 }
 
 var timeType = reflect.TypeFor[time.Time]()

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
@@ -92,5 +92,5 @@ func (b Boundary) WithBlankRows(check Check, columns []format.Field) Check {
 		return true
 	}
 	const text = "a row has only empty cells, so data.CSV skips it unless KeepBlankRows is set: " + otherFormat
-	return all(check, b.counting(isBlank, b.labeled(mrstats.Lost, "row", text)))
+	return all(check, b.counting(isBlank, b.labeled(mapreduce.Lost, "row", text)))
 }

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // FuzzCursor checks that a mutated file is either reported as damaged or yields the original
@@ -37,7 +37,7 @@ func FuzzCursor(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	fuzz.FuzzBatch{Seeds: [][]byte{seed}, Mutations: 1000}.Fuzz(f, func(t *testing.T, file []byte) {
+	testrun.FuzzBatch{Seeds: [][]byte{seed}, Mutations: 1000}.Fuzz(f, func(t *testing.T, file []byte) {
 		if got, err := read(file); !errors.Is(err, ErrDamaged) && (err != nil || !slices.Equal(got, want)) {
 			t.Fatalf("%q, %v", got, err)
 		}

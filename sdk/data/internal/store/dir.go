@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 )
 
 // dirStore is a Store in a directory. It writes each file under a hidden temporary name in the
@@ -26,7 +26,7 @@ func (f dirStore) path(name string) string { return filepath.Join(string(f), fil
 func (f dirStore) Create(_ context.Context, name string) (Writer, error) {
 	path := f.path(name)
 	dir := filepath.Dir(path)
-	pattern := fmt.Sprintf("%s%.*s-*", storefiles.TempPrefix, storefiles.TempNameLen, filepath.Base(path))
+	pattern := fmt.Sprintf("%s%.*s-*", mapreduce.TempPrefix, mapreduce.TempNameLen, filepath.Base(path))
 	file, err := createTemp(dir, pattern)
 	if errors.Is(err, fs.ErrNotExist) { // RemoveFiles has deleted the directory while it was empty
 		file, err = createTemp(dir, pattern)
@@ -209,7 +209,7 @@ func (f dirStore) Remove(_ context.Context, name string) error {
 	return nil
 }
 
-// RemoveFiles implements storefiles.BatchRemover. It deletes no symbolic link, because Fanfold
+// RemoveFiles implements mapreduce.BatchRemover. It deletes no symbolic link, because Fanfold
 // creates none.
 func (f dirStore) RemoveFiles(ctx context.Context, dir string, names []string) error {
 	for _, name := range names {
@@ -226,7 +226,7 @@ func (f dirStore) RemoveFiles(ctx context.Context, dir string, names []string) e
 
 // removeEmpty deletes a directory of a job, and those below it, as far as they are empty.
 func (f dirStore) removeEmpty(dir string) {
-	if info, err := os.Lstat(f.path(dir)); err != nil || !info.IsDir() || !storefiles.IsJobDir(dir) {
+	if info, err := os.Lstat(f.path(dir)); err != nil || !info.IsDir() || !mapreduce.IsJobDir(dir) {
 		return
 	}
 	entries, _ := os.ReadDir(f.path(dir))

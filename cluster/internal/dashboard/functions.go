@@ -1,0 +1,183 @@
+package dashboard
+
+import (
+	"cmp"
+	"fmt"
+	"html/template"
+	"log/slog"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fanfold/fanfold/cluster/internal/dashboard/drawing"
+	"github.com/fanfold/fanfold/cluster/internal/dashboard/jobtree"
+	"github.com/fanfold/fanfold/cluster/internal/dashboard/jsontree"
+	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/statusview"
+	"github.com/fanfold/fanfold/dag/wording"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// functions are the functions available to templates.
+var functions = template.FuncMap{
+	"age":       func(ms int64) string { return humanize.Duration(time.Since(time.UnixMilli(ms))) },
+	"in":        func(ms int64) string { return humanize.Duration(time.Until(time.UnixMilli(ms))) },
+	"moment":    func(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05 MST") },
+	"took":      took,
+	"millis":    humanize.Millis,
+	"runTime":   func(ms uint64) string { return humanize.CompactMillis(float64(ms)) },
+	"count":     humanize.Count,
+	"json":      func(doc string) template.HTML { return jsontree.Render(wording.JSON(doc)) },
+	"unescape":  wording.JSON,
+	"stateName": humanize.State,
+	"errorType": humanize.ErrorType,
+	"slotsOf":   slotsOf,
+	"sumSlots":  sumSlots,
+	"bulk":      func(do string) string { return bulks[do].Button },
+	"unsigned":  func(n int64) uint64 { return uint64(max(n, 0)) },
+	"taskName":  statusview.TaskName,
+	"activity":  jobtree.StateOf,
+	"look":      jobtree.LookOf,
+	"arrows":    func() []string { return drawing.ArrowClasses },
+	"span":      func(from, to int64) string { return jobtree.Duration(elapsed(from, to)) },
+	"elapsed":   elapsed,
+	"instant":   func(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05.000") },
+	// section builds the argument of a partial template: the frame, for links and forms, and the
+	// data to show.
+	"section": func(f *frame, v any) map[string]any { return map[string]any{"Frame": f, "View": v} },
+	"num":     func(n *int64) int64 { return *n },
+	"every": func(ms int64) string {
+		if ms == 0 {
+			return ""
+		}
+		return (time.Duration(ms) * time.Millisecond).String()
+	},
+	"callbacks": func(b *apiv1.Batch) []string {
+		return slices.DeleteFunc([]string{b.GetSuccessJob(), b.GetCompleteJob(), b.GetDeathJob()}, func(id string) bool { return id == "" })
+	},
+	"unsearched": statusview.Unsearched,
+	"encoded":    isEncoded,
+	"clock":      func(ms int64) string { return time.UnixMilli(ms).UTC().Format("15:04:05.000") },
+	"level":      func(l int32) string { return fmt.Sprintf("%-5s", slog.Level(l)) },
+	// indent keeps the further lines of a log entry from passing for entries of their own.
+	"indent": strings.NewReplacer("\r\n", "\n    ", "\r", "\n    ", "\n", "\n    ").Replace,
+	"state":  statusview.JobState,
+	"shard":  statusview.ShardName,
+	"lower":  strings.ToLower,
+	"are": func(jobs uint64) string {
+		if jobs == 1 {
+			return "1 job will be"
+		}
+		return fmt.Sprintf("%d jobs will be", jobs)
+	},
+	"rate": func(n float64) string { return fmt.Sprintf("%.1f", n) },
+	"part": func(n, of uint64) string {
+		if of == 0 {
+			return "0"
+		}
+		return fmt.Sprint(n * 100 / of)
+	},
+	"times": func(s *apiv1.Schedule) string {
+		if s.GetEveryMs() > 0 {
+			return "every " + humanize.Millis(s.GetEveryMs())
+		}
+		return strings.TrimSpace(s.GetCron() + " " + s.GetZone())
+	},
+	"bound": describeLimit,
+	"kinds": func(w *apiv1.Worker) string {
+		var names []string
+		for _, k := range w.GetKinds() {
+			names = append(names, k.GetName())
+		}
+		return strings.Join(names[:min(len(names), 20)], ", ")
+	},
+	"size":      humanize.Bytes,
+	"megabytes": func(n uint64) uint64 { return (n + 999_999) / 1_000_000 },
+	"persecond": func(r *apiv1.SubmitRate) uint64 { return max(1, r.GetN()*1000/uint64(max(1, r.GetPeriodMs()))) },
+	"quota":     func(any) *apiv1.Quota { return nil }, // for a namespace without one
+	"missed": func() [][2]string {
+		return [][2]string{{"FIRE_ONCE", "run once"}, {"FIRE_ALL", "run all"}, {"SKIP", "skip"}}
+	},
+	"overlaps": func() [][2]string {
+		return [][2]string{{"SKIP", "skip"}, {"ALLOW", "run concurrently"}, {"QUEUE_ONE", "wait for it to finish"}, {"CANCEL_OLD", "cancel it"}}
+	},
+	"join":    func(names []string) string { return strings.Join(names, ", ") },
+	"link":    address,
+	"has":     slices.Contains[[]string],
+	"schemes": func() []string { return webhookSchemes },
+	"events":  func() []string { return webhookEvents },
+	// ahead returns the steps that have not started.
+	"ahead": func(steps []*apiv1.StepStatus) (ahead []*apiv1.StepStatus) {
+		for _, s := range steps {
+			if s.GetState() == "BLOCKED" || s.GetState() == "SCHEDULED" {
+				ahead = append(ahead, s)
+			}
+		}
+		return ahead
+	},
+	// button builds the argument of the form template. fields are extra pairs of name and value.
+	"button": func(f *frame, do, name, text, ask string, fields ...any) map[string]any {
+		more := map[string]any{}
+		for i := 0; i+1 < len(fields); i += 2 {
+			more[fmt.Sprint(fields[i])] = fields[i+1]
+		}
+		return map[string]any{
+			"Frame": f, "Do": do, "Name": name, "Text": text, "Ask": ask, "Fields": more, "Cancels": cancelLabels[do],
+		}
+	},
+}
+
+// cancelLabels has the buttons that confirm a cancellation. One that says only "Cancel" looks like
+// the way out of its question.
+var cancelLabels = map[string]string{"job.cancel": "Cancel job", "batch.cancel": "Cancel batch"}
+
+// address returns the relative URL of a page with a query, given as pairs of name and value. Empty
+// values are omitted.
+func address(page string, pairs ...string) string {
+	q := url.Values{}
+	for i := 0; i+1 < len(pairs); i += 2 {
+		q.Del(pairs[i])
+		if pairs[i+1] != "" {
+			q.Set(pairs[i], pairs[i+1])
+		}
+	}
+	if len(q) == 0 {
+		return page
+	}
+	return page + "?" + q.Encode()
+}
+
+// elapsed returns the milliseconds between two times. A to of 0 means now.
+func elapsed(from, to int64) int64 { return cmp.Or(to, time.Now().UnixMilli()) - from }
+
+func took(j *apiv1.JobStatus) string {
+	switch {
+	case j.GetStartsMs() != 0:
+		return ""
+	case j.GetFinishedMs() != 0:
+		return humanize.Millis(j.GetFinishedMs() - j.GetCreatedMs())
+	}
+	return humanize.Duration(time.Since(time.UnixMilli(j.GetCreatedMs())))
+}
+
+// describeLimit says what a limit allows.
+func describeLimit(l *apiv1.Limit) string {
+	if l.GetKind() == "PAUSE" {
+		if l.GetPerPartition() {
+			return "a pause after a handler reported a rate limit"
+		}
+		if l.GetPartition() != "" {
+			return "a pause by an operator, for the fairness key " + l.GetPartition()
+		}
+		return "a pause by an operator"
+	}
+	text := fmt.Sprintf("%d at a time", l.GetN())
+	if l.GetPeriodMs() > 0 {
+		text = fmt.Sprintf("%d per %s", l.GetN(), humanize.Millis(l.GetPeriodMs()))
+	}
+	if l.GetPerPartition() {
+		text += " for each fairness key"
+	}
+	return text
+}
