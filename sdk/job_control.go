@@ -51,15 +51,6 @@ func (c *Client) cancel(ctx context.Context, q *apiv1.CancelJobRequest) error {
 //go:noinline
 func (c *Client) Retry(ctx context.Context, id string) error { return c.RetryFrom(ctx, id, "") }
 
-// RetryWithInput is [Client.Repair] with a corrected input for the job. Requires cluster version 10.
-func (c *Client) RetryWithInput(ctx context.Context, id string, v any) error {
-	doc, err := c.document(reflect.TypeOf(v), v)
-	if err != nil {
-		return fmt.Errorf("sdk: retry job %s: %w: %w", id, ErrInvalid, err)
-	}
-	return c.repair(ctx, &apiv1.RetryJobWithInputRequest{Id: id, Input: &apiv1.Value{Inline: doc}})
-}
-
 // RepairConfig says what [Client.Repair] corrects.
 type RepairConfig struct {
 	// Input is the whole corrected input, of at most 256 KiB. For a function that has continued as new,
@@ -88,10 +79,6 @@ func (c *Client) Repair(ctx context.Context, id string, cfg RepairConfig) error 
 		}
 		q.Input = &apiv1.Value{Inline: doc}
 	}
-	return c.repair(ctx, q)
-}
-
-func (c *Client) repair(ctx context.Context, q *apiv1.RetryJobWithInputRequest) error {
 	q.Namespace = c.cfg.Namespace
 	return c.mutate(ctx, "retry job "+q.Id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.RetryJobWithInput(ctx, q)

@@ -230,10 +230,6 @@ type UniqueScope string
 const (
 	// UntilDone holds the key until the job finishes. It is the default.
 	UntilDone UniqueScope = "until-done"
-	// UntilSuccess is equivalent to UntilDone: a failed or canceled job releases its key too.
-	//
-	// Deprecated: Use [UntilDone].
-	UntilSuccess UniqueScope = "until-success"
 	// UntilStart holds the key until the job's first task starts.
 	UntilStart UniqueScope = "until-start"
 )

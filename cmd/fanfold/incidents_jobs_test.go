@@ -193,6 +193,6 @@ func TestErrors_FirstSeenOutlastsTheTaskThatHadIt(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		s.submit("mail", 1, behavior{Fault: "later"})
 		time.Sleep(5 * time.Second)
-		s.contains(s.get("/ui/retries"), "status 503", ">3 min", ">4 s ago")
+		s.contains(s.get("/ui/errors"), "status 503", ">3 min", ">4 s ago")
 	})
 }

@@ -54,8 +54,6 @@ Requires the go command and a source checkout.`,
 	f.IntVar(&c.Runs, "runs", 10, "maximum runs per bug")
 	f.Uint64Var(&c.Seed, "seed", 0, "seed of each bug's first run, incremented for each further run (0: random, and printed)")
 	f.BoolVar(&c.Control, "control", true, "also run each cell without the bug")
-	f.String("binary", "", "")
-	_ = f.MarkDeprecated("binary", "a binary is built for each bug")
 	f.StringVar(&out, "dir", "", "directory for the runs' artifacts (default: a new temporary directory)")
 	f.StringVarP(&format, "output", "o", "table", "output format: table or json")
 	cmd.AddCommand(plantCommand())

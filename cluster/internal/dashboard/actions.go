@@ -216,7 +216,7 @@ func (d *dashboard) do(w http.ResponseWriter, r *http.Request) {
 	}
 	act := actions[form.Get("do")]
 	switch form.Get("do") {
-	case "jobs.all", "jobs.found": // the second is for a search, for the reason given at searchAliases
+	case "jobs.all":
 		act = withoutAPI(d.applyBulk)
 	case "job.again":
 		act = withoutAPI(d.runAgain)

@@ -83,7 +83,7 @@ func TestBulk_HitsWhatItHasNamed(t *testing.T) {
 
 func TestRetries_LinkToTheirGroupAndMessages(t *testing.T) {
 	_, at := serve(t)
-	_, body := get(t, at+"retries?queue=mail")
+	_, body := get(t, at+"errors?queue=mail")
 	for _, want := range []string{
 		"bulk?do=now&fingerprint=ff&queue=mail", "jobs?error=status+410&fingerprint=ff&queue=mail&state=RETRY",
 	} {

@@ -2,7 +2,6 @@ package dashboard
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"embed"
 	"html/template"
@@ -101,9 +100,6 @@ type dashboard struct {
 	rates  sharedRates
 }
 
-// formerNames keeps the bookmarks of pages working that were merged into another.
-var formerNames = map[string]string{"retries": "errors", "dead": "errors"}
-
 // New returns the handler for the URLs under Path. api is the node's own API.
 func New(api apiv1connect.FanfoldHandler) http.Handler {
 	d := &dashboard{api: api, client: localClient(api), live: make(chan struct{}, maxLiveStreams), pages: map[string]page{}}
@@ -146,12 +142,6 @@ func New(api apiv1connect.FanfoldHandler) http.Handler {
 		{"audit", page{"Audit log", d.audit, "cluster"}},
 	} {
 		d.pages[p.name] = p.page
-	}
-	for name, alias := range searchAliases {
-		d.pages[alias] = d.pages[name]
-	}
-	for old, name := range formerNames {
-		d.pages[old] = d.pages[name]
 	}
 	files, err := fs.Sub(assets, "assets")
 	if err != nil {
@@ -225,7 +215,7 @@ func (d *dashboard) menu(names []string, current string) (links []link) {
 }
 
 func (d *dashboard) get(w http.ResponseWriter, r *http.Request) {
-	name := cmp.Or(formerNames[r.PathValue("page")], r.PathValue("page"))
+	name := r.PathValue("page")
 	p, ok := d.pages[name]
 	if !ok {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -256,7 +246,7 @@ func (d *dashboard) load(r *http.Request, name string, p page, state *pageState)
 	q := r.URL.Query()
 	q.Del("live")
 	f := &frame{Name: name, Title: p.title, Token: csrfToken(nil, r), Back: name, Namespace: q.Get("namespace"), Asked: r.Host}
-	f.Name = templateOf(name)
+	f.Name = name
 	if len(q) > 0 {
 		f.Back += "?" + q.Encode()
 	}

@@ -557,7 +557,7 @@ func TestActions_HaveTheirControls(t *testing.T) {
 		for _, found := range control.FindAllSubmatch(text, -1) {
 			do := string(found[1])
 			seen[do] = true
-			if actions[do] == nil && do != "jobs.all" && do != "jobs.found" && do != "job.again" &&
+			if actions[do] == nil && do != "jobs.all" && do != "job.again" &&
 				do != "job.like" && rerunButtons[do] == "" &&
 				do != "link.create" && do != "decoder.set" && do != "token.create" && do != "endpoint.set" {
 				t.Errorf("%s has a button for %s, and there is no such action", name, do)

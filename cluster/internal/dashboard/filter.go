@@ -67,9 +67,6 @@ func (f filter) Address(page string, pairs ...string) string {
 	for name, values := range f.Values() {
 		all = append(all, name, values[0])
 	}
-	if f.Query != "" {
-		page = cmp.Or(searchAliases[page], page)
-	}
 	return address(page, append(all, pairs...)...)
 }
 

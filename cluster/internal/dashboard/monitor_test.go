@@ -85,7 +85,7 @@ func TestJobs_RejectAnInvalidTime(t *testing.T) {
 
 func TestPages_OutsideTheScopeAreForbidden(t *testing.T) {
 	_, at := serve(t)
-	if status, body := get(t, at+"retries?namespace=forbidden"); status != http.StatusForbidden || !strings.Contains(body, "outside the token") {
+	if status, body := get(t, at+"errors?namespace=forbidden"); status != http.StatusForbidden || !strings.Contains(body, "outside the token") {
 		t.Errorf("%d %s", status, body)
 	}
 }

@@ -22,21 +22,6 @@ var (
 	searchCondition = regexp.MustCompile(`(?s)^([^\s"=]+)=(.*)$`)
 )
 
-// searchAliases are the names under which pages get a filter with a search. A node of 0.7 behind
-// the same load balancer has no such pages. Under the usual names it would ignore the search, and
-// offer to cancel all jobs in the state.
-var searchAliases = map[string]string{"jobs": "search", "bulk": "search-bulk"}
-
-// templateOf returns the name of the page that an alias stands for, or its argument.
-func templateOf(name string) string {
-	for page, alias := range searchAliases {
-		if name == alias {
-			return page
-		}
-	}
-	return name
-}
-
 type condition struct{ name, value string }
 
 // search is the parsed text of the search box.

@@ -4,7 +4,6 @@ import (
 	"html"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -41,31 +40,26 @@ func TestSearchBox_AnOlderAddressKeepsItsMeaning(t *testing.T) {
 
 func TestSearchBox_WordsOnlyList(t *testing.T) {
 	_, at := serve(t)
-	if _, body := get(t, at+"search?q=ann"); !strings.Contains(body, id) || strings.Contains(body, "All matching jobs") {
+	if _, body := get(t, at+"jobs?q=ann"); !strings.Contains(body, id) || strings.Contains(body, "All matching jobs") {
 		t.Error(body)
 	}
-	if status, _ := get(t, at+"search-bulk?do=cancel&q=ann"); status != http.StatusNotFound {
+	if status, _ := get(t, at+"bulk?do=cancel&q=ann"); status != http.StatusNotFound {
 		t.Errorf("a cancellation by words is offered: %d", status)
 	}
 }
 
-// An older node would ignore the search on a page or in a form that it knows.
-func TestSearchBox_UsesOnlyNewAddresses(t *testing.T) {
+func TestSearchBox_LimitsABulkAction(t *testing.T) {
 	n, at := serve(t)
 	const query = "q=input.email%3Dann"
-	_, list := get(t, at+"search?"+query)
-	_, confirmation := get(t, at+"search-bulk?do=cancel&"+query)
-	if old := regexp.MustCompile(`href="(jobs|bulk)\?[^"]*\bq=`).FindString(list + confirmation); old != "" {
-		t.Errorf("a link begins with %s", old)
-	}
+	_, confirmation := get(t, at+"bulk?do=cancel&"+query)
 	_, confirmation, _ = strings.Cut(confirmation, "6 jobs will be")
 	form := url.Values{}
 	for _, field := range formField.FindAllStringSubmatch(confirmation, -1) {
 		form.Set(field[1], html.UnescapeString(field[2]))
 	}
 	form.Del("token")
-	submit(t, at, "search?"+query, form)
-	if form.Get("do") != "jobs.found" || len(n.done) == 0 || n.done[0] != `CANCEL: input field "email=ann"` {
+	submit(t, at, "jobs?"+query, form)
+	if form.Get("do") != "jobs.all" || len(n.done) == 0 || n.done[0] != `CANCEL: input field "email=ann"` {
 		t.Errorf("the form %v has done %q", form, n.done)
 	}
 }

@@ -91,7 +91,7 @@ func TestRepair_PaysEachPayoutExactlyOnce(t *testing.T) {
 				s.replace(id, corrected)
 				continue
 			}
-			err := s.client.RetryWithInput(s.ctx, id, corrected)
+			err := s.client.Repair(s.ctx, id, sdk.RepairConfig{Input: corrected})
 			if errors.Is(err, sdk.ErrConflict) == (trouble == "declined") {
 				t.Errorf("%s: the corrected retry returns %v", trouble, err)
 			}

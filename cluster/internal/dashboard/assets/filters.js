@@ -30,7 +30,7 @@
 		box.replaceChildren(...all.map((filter) => {
 			const words = [...new URLSearchParams(filter)].map(describe).join(", ");
 			const link = document.createElement("a");
-			link.href = (new URLSearchParams(filter).has("q") ? "search?" : "jobs?") + filter;
+			link.href = "jobs?" + filter;
 			link.textContent = words;
 			const one = document.createElement("span");
 			one.append(link, " ", button("×", "Remove the filter " + words, () => keep(read().filter((f) => f !== filter))));

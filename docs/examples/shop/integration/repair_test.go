@@ -107,7 +107,7 @@ func TestRepair_ANewInputNeedsTheCommitCompensated(t *testing.T) {
 		stop := b.work(post)
 		job := submit(b, post, 5)
 		awaitFailure(b, job)
-		if err := b.client.RetryWithInput(t.Context(), job.ID(), 7); !errors.Is(err, sdk.ErrConflict) {
+		if err := b.client.Repair(t.Context(), job.ID(), sdk.RepairConfig{Input: 7}); !errors.Is(err, sdk.ErrConflict) {
 			t.Errorf("%s: got %v, want ErrConflict", name, err)
 		}
 		stop()
@@ -133,7 +133,7 @@ func TestRepair_AnErrorThatRollsBackIsARejection(t *testing.T) {
 	for _, cents := range []int{1, 2} {
 		job := submit(b, post, cents)
 		awaitFailure(b, job)
-		check(b.client.RetryWithInput(t.Context(), job.ID(), 7))
+		check(b.client.Repair(t.Context(), job.ID(), sdk.RepairConfig{Input: 7}))
 		wantEqual(t, "the posted cents", must(await(b, job)).Cents, 7)
 	}
 	b.wantBalance(14)
@@ -158,7 +158,7 @@ func TestRepair_ARetryCommitsAgainOnlyAfterACompensation(t *testing.T) {
 	wantEqual(t, "the result of the plain task", must(await(b, kept)), posting{Cents: 1, Serial: 1})
 	check(compensated.Retry(t.Context()))
 	wantEqual(t, "the result after a compensation", must(await(b, compensated)), posting{Cents: 10, Serial: 4})
-	check(b.client.RetryWithInput(t.Context(), corrected.ID(), 200))
+	check(b.client.Repair(t.Context(), corrected.ID(), sdk.RepairConfig{Input: 200}))
 	wantEqual(t, "the result with a new input", must(await(b, corrected)), posting{Cents: 200, Serial: 5})
 	b.wantBalance(211)
 }
