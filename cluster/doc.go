@@ -20,52 +20,48 @@
 //
 // Subdirectories:
 //
-//	api                   the API that a node serves
-//	authority             the certificate authority for mutual TLS
-//	backup                the format of backup files
-//	checks                health checks of a cluster
-//	dashboard             the web UI
-//	find                  full-text search over jobs
-//	glance                summaries that the command line and the dashboard both show
-//	metrics               Prometheus metrics
-//	offers                which tasks and queues lack a worker
-//	openapi               the OpenAPI document
-//	people                single sign-on for the dashboard
-//	plainjson             strict JSON for requests that are written by hand
-//	secret                the CA and the backup key that derive from a cluster's secret
-//	wal                   Raft's write-ahead log
-//	webhook               the former path of sdk/webhook (deprecated)
-//	zones                 the rules of time zones
+//	atomicfile              file writes that survive a power failure
+//	authority               the certificate authority for mutual TLS
+//	backup                  the format of backup files
+//	secret                  the CA and the backup key that derive from a cluster's secret
+//	statusview              summaries and health checks that the command line and the dashboard show
+//	tzdata                  the rules of time zones
 //
-//	internal/atomicfile   file writes that survive a power failure
-//	internal/bulk         selection of the jobs of bulk operations
-//	internal/capacity     shares of file descriptors and memory
-//	internal/datadir      the files of the data directory
-//	internal/delivery     outgoing webhooks
-//	internal/diskguard    detection of stalled and full disks
-//	internal/diskspace    backpressure when disks fill up, reclaiming space, and the ballast
-//	internal/drain        closing of API connections without failing a call
-//	internal/exit         a node's exit codes
-//	internal/history      30 days of throughput, failures and latency
-//	internal/httpapi      the plain HTTP API under /v1/
-//	internal/humanize     formatting of numbers, sizes and durations
-//	internal/inputmatch   tests of a job's input against a filter
-//	internal/jobindex     in-memory indexes for listing, counting and searching jobs
-//	internal/jobtrace     the additional reads of the dashboard's job page
-//	internal/logstore     Raft's log and stable stores, with checksums
-//	internal/notices      the map-reduce notices of a job and its descendants
-//	internal/offline      tools for the data directory of a stopped node
-//	internal/operatortest a test workload that acts as a cluster's operator
-//	internal/problems     what needs attention in a namespace
-//	internal/raftadapter  additions to hashicorp/raft: read index, reachability, logging
-//	internal/replica      Raft's FSM and snapshots; the state directory is the snapshot
-//	internal/reqlimit     limits on a request's cost before its handler runs
-//	internal/restorable   the time until which the continuous backup has everything
-//	internal/retrywarning which warning a bulk dry run shows
-//	internal/rivals       finding other clusters at the addresses of a node's peers
-//	internal/rotation     the order of the key ranges that state checks compare
-//	internal/tokenprobe   asking another node whether its cluster has tokens
-//	internal/transport    Raft connections, and TLS on both ports
+//	internal/api            the API that a node serves
+//	internal/bulk           selection of the jobs of bulk operations
+//	internal/capacity       shares of file descriptors and memory
+//	internal/conndrain      closing of API connections without failing a call
+//	internal/dashboard      the web UI
+//	internal/datadir        the files of the data directory
+//	internal/diskguard      detection of stalled and full disks
+//	internal/diskspace      backpressure when disks fill up, reclaiming space, and the ballast
+//	internal/exit           a node's exit codes
+//	internal/foreigncluster finding other clusters at the addresses of a node's peers
+//	internal/hashrange      the order of the key ranges that state checks compare
+//	internal/httpapi        the plain HTTP API under /v1/
+//	internal/humanize       formatting of numbers, sizes and durations
+//	internal/inputmatch     tests of a job's input against a filter
+//	internal/jobindex       in-memory indexes for listing, counting and searching jobs
+//	internal/jobtrace       the additional reads of the dashboard's job page
+//	internal/logstore       Raft's log and stable stores, with checksums
+//	internal/metrichistory  30 days of throughput, failures and latency
+//	internal/metrics        Prometheus metrics
+//	internal/notices        the map-reduce notices of a job and its descendants
+//	internal/offline        tools for the data directory of a stopped node
+//	internal/openapi        the OpenAPI document
+//	internal/operatortest   a test workload that acts as a cluster's operator
+//	internal/problems       what needs attention in a namespace
+//	internal/raftadapter    additions to hashicorp/raft: read index, reachability, logging
+//	internal/replica        Raft's FSM and snapshots; the state directory is the snapshot
+//	internal/reqlimit       limits on a request's cost before its handler runs
+//	internal/restorewindow  the time until which the continuous backup has everything
+//	internal/retrywarning   which warning a bulk dry run shows
+//	internal/sso            single sign-on for the dashboard
+//	internal/strictjson     strict JSON for requests that are written by hand
+//	internal/tokenprobe     asking another node whether its cluster has tokens
+//	internal/transport      Raft connections, and TLS on both ports
+//	internal/wal            Raft's write-ahead log
+//	internal/webhooksender  outgoing webhooks
 //
 // Invariants:
 //

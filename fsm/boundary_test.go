@@ -23,9 +23,17 @@ func TestFeatures_DoNotUseMachineFields(t *testing.T) {
 	viaM, viaVariable := regexp.MustCompile(`\.(Env|Machine)`+anyField), regexp.MustCompile(`\bm`+anyField)
 	isMachine := regexp.MustCompile(`\bm \*kernel\.Machine|\bm := \w+\.(Env|Machine)\b`)
 	root, _ := filepath.Glob("*.go")
-	features, _ := filepath.Glob("*/*.go")
+	var features []string
+	for _, dir := range strings.Fields(`audit batches children compensation deadletter namespaces queues schedules
+		signals tasklog tokens unique view webhooks`) {
+		files, _ := filepath.Glob("internal/" + dir + "/*.go")
+		if len(files) == 0 {
+			t.Errorf("there is no package %s", dir)
+		}
+		features = append(features, files...)
+	}
 	for _, name := range append(root, features...) {
-		if dir := filepath.Dir(name); dir == "kernel" || dir == "fsmtest" || strings.HasSuffix(name, "_test.go") {
+		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}
 		source, err := os.ReadFile(name)

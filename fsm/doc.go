@@ -10,36 +10,37 @@
 // of the log, timers.go the kinds of timers, and lifecycle.go the features that react to each event
 // in a job's life. Start reading with package kernel.
 //
-// The foundation:
+// Only fsmpb, which has the commands as protobuf messages, and fsmtest, which drives a machine in
+// tests, can be imported. The other packages are under internal. The foundation:
 //
-//	fsmpb      the commands, as protobuf messages
-//	entry      the encoding of log entries
+//	logentry   the encoding of log entries
 //	record     IDs, states, keys and the encoding of records
-//	kernel     Machine: applying entries, commits, snapshots and reads
-//	internal   the kernel's parts, the store, and reference models for tests
+//	store      the keys in Pebble
+//	kernel     Machine: applying entries, commits, snapshots and reads; it lists its own parts
 //	view       reads of jobs, tasks, workers and queues, and why a task waits
 //
 // The features:
 //
-//	queues     pauses, drains, purges, limits, quotas and retention
-//	schedules  scheduled runs; cron parses their expressions
-//	unique     unique keys, throttling and debouncing
-//	batches    groups of jobs with callbacks
-//	dead       the dead-letter queue, redrives and bulk operations
-//	signals    signals and approval links
-//	children   child jobs
-//	undo       compensation (sagas)
-//	journal    durable functions; under internal
-//	catalog    the workflows that workers register; under internal
-//	tasklog    the logs of tasks
-//	tokens     API tokens and roles
-//	namespaces quotas and deletion of namespaces
-//	audit      the audit log
-//	webhooks   incoming and outgoing webhooks
+//	queues        pauses, drains, purges, limits, quotas and retention
+//	schedules     scheduled runs; cron parses their expressions
+//	unique        unique keys, throttling and debouncing
+//	batches       groups of jobs with callbacks
+//	deadletter    the dead-letter queue, redrives and bulk operations
+//	signals       signals and approval links
+//	children      child jobs
+//	compensation  sagas
+//	journal       durable functions
+//	catalog       the workflows that workers register
+//	tasklog       the logs of tasks
+//	tokens        API tokens and roles
+//	namespaces    quotas and deletion of namespaces
+//	audit         the audit log
+//	webhooks      incoming and outgoing webhooks
 //
-// For tests, fsmtest drives a machine, and golden pins the bytes of records.
+// For tests, golden pins the bytes of records, and workflowmodel and queuemodel are naive reference
+// models.
 //
-// A new feature is a package under internal. Like those of every feature, its functions take a
+// A new feature is a package too. Like those of every feature, its functions take a
 // *txn.Tx. It adds a line to each of the three lists that it needs, and its key tags and timer
 // kinds to package record.
 //

@@ -25,7 +25,7 @@ import (
 const orderMarker = "Order-independent:"
 
 // notReplicated are the packages below fsm and dag whose code never applies a log entry.
-var notReplicated = []string{"fsm/fsmtest", "fsm/internal/golden", "fsm/internal/samplecommands", "jepsen-lite/testrun"}
+var notReplicated = []string{"fsm/fsmtest", "fsm/internal/golden", "fsm/internal/samplecommands"}
 
 // readOnlyTypes cannot write the state, so their methods may iterate in any order: views answer
 // queries, and checkers verify invariants.

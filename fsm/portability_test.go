@@ -16,8 +16,10 @@ import (
 
 // notStored are the directories and files whose results never reach the replicated state.
 var notStored = []string{
-	"dag/portable", "fsm/internal/view", "fsm/fsmpb", "fsm/internal/workflowmodel", "fsm/internal/queuemodel", "fsm/internal/meter", "fsm/internal/diskreclaim",
-	"dag/wording", "fsm/internal/store/reclaim.go", "fsm/internal/kernel/stats.go", "fsm/internal/webhooks/check.go",
+	"dag/portable/json.go", "dag/portable/text.go", "dag/portable/unicode15.go", "dag/wording", "fsm/fsmpb",
+	"fsm/internal/view", "fsm/internal/workflowmodel", "fsm/internal/queuemodel", "fsm/internal/meter",
+	"fsm/internal/diskreclaim", "fsm/internal/store/reclaim.go", "fsm/internal/kernel/stats.go",
+	"fsm/internal/webhooks/check.go",
 }
 
 // harmless lists the uses that were checked, by file.

@@ -181,7 +181,7 @@ func (p *Preview) LeavesChildren() bool {
 type Consequence struct {
 	Kind    string // the same for any numbers and workflows
 	Text    string
-	Harmful bool // whoever asks for the action may not expect this
+	Harmful bool // the user who asks for the action may not expect this
 }
 
 var participles = map[string]string{

@@ -12,6 +12,9 @@ import (
 
 const modulePrefix = "github.com/fanfold/fanfold/"
 
+// maxImportable limits the libraries outside internal/, so that the tree shows what is public.
+const maxImportable = 50
+
 // applicationPackages are the packages that applications import.
 var applicationPackages = []string{
 	"sdk", "sdk/data", "sdk/data/parquet", "sdk/data/s3", "sdk/durable", "sdk/embedded",
@@ -29,8 +32,8 @@ var packageLabels = []struct {
 	label string
 	dirs  []string
 }{
-	{label: "test tooling", dirs: []string{"jepsen-lite", "jepsen-lite/testrun", "fsm/fsmtest", "fsm/internal/golden"}},
-	{label: "SDK plumbing", dirs: []string{"sdk/api", "sdk/sdktest/pipenet", "dag/portable", "dag/portable"}},
+	{label: "test tooling", dirs: []string{"jepsen-lite", "fsm/fsmtest"}},
+	{label: "SDK plumbing", dirs: []string{"sdk/api", "sdk/sdktest/pipenet"}},
 	{label: "server internals", dirs: []string{"cluster", "engine", "fsm", "dag/portable", "dag/subcode", "dag/wording"}},
 	{label: "example", dirs: []string{"docs/examples"}},
 }
@@ -59,13 +62,16 @@ func TestPackages_FirstSentenceSaysWhatIsNotSupported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	supported := 0
+	supported, importable := 0, 0
 	for line := range strings.Lines(string(out)) {
 		pkg, rest, _ := strings.Cut(strings.TrimPrefix(line, modulePrefix), " ")
 		name, sentence, _ := strings.Cut(strings.TrimSpace(rest), " ")
 		start := "Package " + name + " "
+		if strings.Contains(pkg+"/", "/internal/") {
+			continue
+		}
+		importable++
 		switch label := labelOf(pkg); {
-		case strings.Contains(pkg+"/", "/internal/"): // not importable
 		case slices.Contains(supportedPackages, pkg):
 			supported++
 			if !strings.HasPrefix(sentence, start) || strings.HasPrefix(sentence, start+"(") {
@@ -76,6 +82,9 @@ func TestPackages_FirstSentenceSaysWhatIsNotSupported(t *testing.T) {
 		case !strings.HasPrefix(sentence, start+"("+label+") "):
 			t.Errorf("%s: start its comment with \"%s(%s)\": %q", pkg, start, label, sentence)
 		}
+	}
+	if importable > maxImportable {
+		t.Errorf("%d libraries can be imported, want at most %d: move some under internal/", importable, maxImportable)
 	}
 	if supported != len(supportedPackages) {
 		t.Errorf("found %d of the %d supported packages", supported, len(supportedPackages))

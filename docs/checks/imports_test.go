@@ -30,25 +30,24 @@ const layers = `
 	fsm                                 <  engine
 	sdk/api/v1                          <  sdk/api/v1/apiv1connect
 	sdk/api/v1                          <  sdk/api/mapreduce
-	sdk/api/v1                          <  sdk/api/wire
-	sdk/api/mapreduce, sdk/api/wire  <  cluster
-	sdk/api/mapreduce, sdk/api/wire  <  sdk
+	sdk/api/v1, sdk/internal/timeout    <  sdk/api/wire
+	sdk/api/mapreduce                   <  cluster
+	sdk/api/mapreduce                   <  sdk
 	sdk/api/v1/apiv1connect             <  sdk/api/newer
 	sdk/api/newer                       <  cluster
 	sdk/api/newer                       <  sdk
-	sdk/api/mapreduce                  <  sdk
-	sdk/internal/timeout                <  sdk/api/wire
 	engine, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire  <  cluster
 	dag, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire     <  sdk
 	sdk, cluster, sdk/sdktest/pipenet   <  sdk/sdktest
 	sdk, cluster, sdk/sdktest/pipenet   <  sdk/embedded
 	sdk, cluster                        <  cluster/internal/operatortest
-	fsm, jepsen-lite/testrun                       <  fsm/internal/golden
+	jepsen-lite/child                   <  jepsen-lite/testrun
+	fsm, jepsen-lite/testrun            <  fsm/internal/golden
 	fsm, cluster                        <  fsm/fsmtest
 	sdk, sdk/embedded                   <  docs/examples
 	sdk                                 <  cmd/fanfold-peer
 	sdk/durablevet                      <  cmd/durablevet
-	sdk, cluster, sdk/sdktest, docs/examples  <  jepsen-lite
+	sdk, cluster, sdk/sdktest, docs/examples, jepsen-lite/testrun  <  jepsen-lite
 	jepsen-lite                         <  cmd/fanfold
 `
 
@@ -98,23 +97,12 @@ var bans = []ban{
 	{layer: "dag", what: pureBans, why: "dag computes the same on every replica, now and in ten years"},
 	{layer: "fsm", what: pureBans, why: "the state machine is a function of the log: a clock, randomness, the network, the disk of this machine or a second goroutine would make replicas differ. Time comes in the entry, ids from the submitter, files by vfs.FS"},
 	{layer: "fsm", what: []string{"log", "github.com/hashicorp/..."}, why: "the state machine knows no Raft, and logs to the slog.Logger it is given; cluster adapts it"},
-	{layer: "engine", what: fsmParts, why: whyNoFSMParts},
-	{layer: "cluster", what: fsmParts, why: whyNoFSMParts},
-	{layer: "sdk/sdktest", what: fsmParts, why: whyNoFSMParts},
-	{layer: "sdk/embedded", what: fsmParts, why: whyNoFSMParts},
-	{layer: "jepsen-lite", what: fsmParts, why: whyNoFSMParts},
-	{layer: "cmd/fanfold", what: fsmParts, why: whyNoFSMParts},
 	{layer: "engine", what: []string{"net/...", "os", "connectrpc.com/...", "github.com/hashicorp/..."}, why: "the engine runs over its Log interface, so that tests run it without Raft and without ports"},
 	{layer: "sdk/webhook", what: []string{"outside"}, why: "a receiver of webhooks may import it, and needs only the standard library"},
 	{layer: "sdk", what: []string{"github.com/hashicorp/...", "github.com/cockroachdb/...", "go.etcd.io/..."}, why: "users of the SDK pay for an HTTP client, not for a database"},
 	{layer: "sdk", what: []string{"golang.org/x/tools/..."}, why: "only sdk/durablevet analyzes source code"},
 	{layer: "docs/examples", what: []string{"github.com/hashicorp/...", "github.com/cockroachdb/...", "go.etcd.io/..."}, why: "examples are what a user writes"},
 }
-
-// fsmParts are the packages that only the state machine may import.
-var fsmParts = []string{module + "/fsm/kernel", module + "/fsm/record", module + "/fsm/entry", module + "/fsm/view"}
-
-const whyNoFSMParts = "package fsm has all that others need, and its parts may change"
 
 var pureBans = []string{
 	"os", "os/...", "net", "net/...", "math/rand", "math/rand/v2", "crypto/rand", "syscall", "go",

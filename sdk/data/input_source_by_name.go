@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 )
 
-// Whoever starts a job by name writes its Source as JSON, and may leave out the format.
+// A caller that starts a job by name writes its Source as JSON, and may leave out the format.
 
 func (linkedData) ExampleOf(t reflect.Type) string {
 	if t.ConvertibleTo(reflect.TypeFor[sourceSpec]()) {

@@ -125,7 +125,7 @@ func (n *Node) Client() *sdk.Client { return n.client }
 //
 //	mux.Handle("/fanfold/", requireAdmin(node.Dashboard()))
 //
-// Whoever reaches it can read and change every job, unless the cluster has tokens. Visitors never get
+// Any visitor can read and change every job, unless the cluster has tokens. Visitors never get
 // the token or the certificate of [Config.Client], so nodes with TLS need --any-client.
 //
 // After the segment answer, or ui/assets, it serves only approval links and static files. If your

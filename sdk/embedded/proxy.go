@@ -26,7 +26,7 @@ func newProxy(transport http.RoundTripper, logger *slog.Logger, target func(*htt
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.URL = &url.URL{Scheme: "http", Host: noAddress, Path: target(r.In), RawQuery: r.Out.URL.RawQuery}
 			r.SetXForwarded()
-			// A load balancer may have ended TLS. Whoever forges this only restricts their own cookies.
+			// A load balancer may have ended TLS. A client that forges this only restricts its own cookies.
 			if r.In.Header.Get("X-Forwarded-Proto") == "https" {
 				r.Out.Header.Set("X-Forwarded-Proto", "https")
 			}

@@ -159,7 +159,7 @@ func (c *transactCall[In, Out, Tx]) work(ctx context.Context, app Tx, tx driverT
 
 // checkInputIntact keeps fn from running again on an input that it has modified, through a slice, map
 // or pointer. The rollback has not taken that back. The error is retryable, because the task's next
-// attempt decodes the input anew.
+// attempt decodes the input again.
 func (c *transactCall[In, Out, Tx]) checkInputIntact() error {
 	if !c.called {
 		return nil

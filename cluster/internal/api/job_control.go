@@ -43,7 +43,7 @@ func (s *server) CancelJob(ctx context.Context, req *apiv1.CancelJobRequest) (*a
 			if err != nil {
 				return nil, err
 			}
-			if q.GetNoCompensation() { // whoever may only submit must not skip a refund
+			if q.GetNoCompensation() { // a caller that may only submit must not skip a refund
 				asOperator := &apiv1.RetryJobRequest{Id: q.GetId(), Namespace: q.GetNamespace()}
 				if err := s.authorize(ctx, asOperator); err != nil {
 					return nil, err

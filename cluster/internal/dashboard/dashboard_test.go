@@ -342,7 +342,7 @@ func TestPages_ShowTextsOfUsersAsText(t *testing.T) {
 		"job?step=plan&open=all&id=" + id, "job?id=" + id + "&step=" + url.QueryEscape(evil), "job?id=" + id + "&shard=3&step=" + url.QueryEscape(evil),
 		"job?id=" + id + "&only=%3Cscript%3E&open=%3Cscript%3E&view=%3Cscript%3E&of=%3Cscript%3E",
 		"map?id=" + id + "&step=" + url.QueryEscape(evil), "task?shard=3&id=" + id + "&step=" + url.QueryEscape(evil),
-		"errors", "dead", "bulks", "queues", "workers", "retries", "tasktypes", "tasktype?name=x", "jobs?partition=%3Cscript%3E",
+		"errors", "bulks", "queues", "workers", "tasktypes", "tasktype?name=x", "jobs?partition=%3Cscript%3E",
 		"versions", "schedules", "batches", "webhooks", "deliveries?endpoint=" + url.QueryEscape(evil), "delivery?id=x",
 		"limits", "cluster", "namespaces", "tokens", "audit?who=x", "queue?name=x", "schedule?name=x", "batch?id=" + id,
 		"deadjobs?error=00000000000000ff", "start?like=" + id, "start?name=" + url.QueryEscape(evil), "start",

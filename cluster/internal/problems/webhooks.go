@@ -66,7 +66,7 @@ func (f *Facts) endpointProblem(e endpoint) *apiv1.Problem {
 			Command: f.commandOn(e.Name, "webhook", "endpoint", "resume"),
 		}
 	}
-	// Whoever resumes an endpoint has dealt with the status that disabled it.
+	// An operator who resumes an endpoint has fixed the status that disabled it.
 	failing := e.LastMS != 0 && e.LastStatus/100 != 2 && e.LastStatus != http.StatusGone
 	if !failing && e.attempts < 2 { // the first retry follows within seconds
 		return nil

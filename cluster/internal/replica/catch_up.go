@@ -50,8 +50,8 @@ func (c *CatchUps) Done(who any) {
 	delete(c.open, who)
 }
 
-// Reached records that a follower has the log up to index. It has caught up, and its limit starts
-// anew, when index reaches committed, the commit index at the time of sending.
+// Reached records that a follower has the log up to index. It has caught up, and its limit is
+// reset, when index reaches committed, the commit index at the time of sending.
 func (c *CatchUps) Reached(id raft.ServerID, index, committed uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

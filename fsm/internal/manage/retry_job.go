@@ -66,7 +66,7 @@ func Reopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	return r
 }
 
-// mayReopen decides whether an ended job may run again, whoever asks for it. It changes nothing.
+// mayReopen decides whether an ended job may run again, for every caller. It changes nothing.
 func mayReopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	if r := submit.CheckTaskTypes(t, j.Plan.Graph, j.Namespace); r != nil {
 		return r

@@ -39,7 +39,7 @@ func releasesUnreachable(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task
 	return unreachableTotal(tk, c) < maxUnreachableMS/unreachableUnitMS
 }
 
-// releaseUnreachable requeues a task whose lease has been dropped, and steers it away from its
+// releaseUnreachable requeues a task whose lease has been dropped, and makes it avoid its
 // worker as a failure does.
 func releaseUnreachable(
 	t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task,

@@ -125,8 +125,8 @@ func (o *outage) end() <-chan struct{} {
 	return o.ended
 }
 
-// patience returns how long a transfer may stall before a probe, and then for the probe's answer.
-func (o *outage) patience() time.Duration {
+// stallTimeout returns how long a transfer may stall before a probe, and then for the probe's answer.
+func (o *outage) stallTimeout() time.Duration {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.isKnown() {
@@ -215,10 +215,10 @@ func (w *silenceWatch) start() {
 	defer w.mu.Unlock()
 	w.stalled = time.Now()
 	w.probed = time.Time{}
-	if patience := w.store.traffic.outage.patience(); w.timer == nil {
-		w.timer = time.AfterFunc(patience, w.check)
+	if stallTimeout := w.store.traffic.outage.stallTimeout(); w.timer == nil {
+		w.timer = time.AfterFunc(stallTimeout, w.check)
 	} else {
-		w.timer.Reset(patience)
+		w.timer.Reset(stallTimeout)
 	}
 }
 
@@ -233,7 +233,7 @@ func (w *silenceWatch) progress() {
 	if !w.stalled.IsZero() {
 		w.stalled = time.Now()
 		w.probed = time.Time{}
-		w.timer.Reset(w.store.traffic.outage.patience())
+		w.timer.Reset(w.store.traffic.outage.stallTimeout())
 	}
 }
 
@@ -263,5 +263,5 @@ func (w *silenceWatch) check() {
 	}
 	w.probed = time.Now()
 	o.startProbe(s.probe)
-	w.timer.Reset(o.patience())
+	w.timer.Reset(o.stallTimeout())
 }

@@ -28,7 +28,7 @@ type signalBatch struct {
 	offered []*apiv1.BufferedSignal // not received yet, oldest first
 	streak  int                     // signals received since the function waited for anything else
 	// uncommitted has the pending records up to the last signal from offered, and the replies that were
-	// staged before that. Whoever takes it out must write it.
+	// staged before that. The caller that removes it must write it.
 	uncommitted atomic.Pointer[apiv1.JournalWrite]
 }
 

@@ -9,7 +9,7 @@ import (
 //
 // Other nodes admit everyone while the cluster has no tokens, and so have to find out whether it has
 // any. Here, a state without tokens only means that no token is valid. Valid certificates come only
-// from the secret, so whoever presents one needs no token.
+// from the secret, so a caller that presents one needs no token.
 func (s *Authenticator) authenticateClosed(q request) admission {
 	set := s.tokens()
 	forwarded := q.Header.Get(ForwardedHeader) != ""

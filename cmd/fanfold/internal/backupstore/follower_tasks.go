@@ -59,9 +59,9 @@ func (f *Follower) watchVolume() error {
 // nextTask returns the task that is due, or nil.
 func (f *Follower) nextTask() task {
 	now := time.Now()
-	// A backup that is dated in the future must not put off the next until then.
+	// A backup that is dated in the future must not delay the next until then.
 	old := now.Sub(f.base.Taken).Abs() >= f.Every
-	// Repairs delete nothing, so frequent ones must not put off the backups that do.
+	// Repairs delete nothing, so frequent ones must not delay the backups that do.
 	unpruned := f.state == intact && !f.unprunedSince.IsZero() && now.Sub(f.unprunedSince) >= f.Every
 	regular := (old || unpruned) && f.at > f.base.Index
 	large := f.bytes > max(minReplayBytes, f.base.Bytes/2)

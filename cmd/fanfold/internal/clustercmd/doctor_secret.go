@@ -12,7 +12,7 @@ import (
 )
 
 // checkSecrets reports which secrets each node trusts, if the command has a secret file. A node that
-// has missed the last step of a change looks healthy, and still admits whoever has the old secret.
+// has missed the last step of a change looks healthy, and still admits holders of the old secret.
 func checkSecrets(ctx context.Context, client *apiclient.Client, nodes []apiclient.Probe, path string) (all []Finding) {
 	if path == "" {
 		return nil

@@ -146,7 +146,7 @@ func init() {
 	}
 }
 
-// KeepsTypes reports whether the content of an interface, which has no cycle, comes back with the
+// KeepsTypes reports whether the content of an interface, which has no cycle, decodes to the
 // same types.
 func KeepsTypes(v any) bool {
 	switch v := v.(type) {

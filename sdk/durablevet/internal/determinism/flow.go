@@ -209,7 +209,7 @@ func (w flow) ofOutputs(k *call, e ast.Expr) (all fate) {
 }
 
 // isSink reports whether the call's arguments end there: in a log, a metric, the text of an error,
-// or a deadline, which each attempt may set anew.
+// or a deadline, which each attempt may set differently.
 func (c *checker) isSink(k *call) bool {
 	t := k.callee
 	switch {
