@@ -173,11 +173,11 @@ func (s *Shelf) Get(ctx context.Context, key string, note any) (bool, error) {
 // if the file is not in a cache.
 func invalidate(ctx context.Context, store Store, file string) error {
 	// Find the last dash, because the cache's name may contain dashes too.
-	end := strings.LastIndexByte(file, '-')
-	if end < 0 || !strings.HasPrefix(file, mapreduce.CacheDir) || !mapreduce.IsOwnFile(file[:end]) {
+	entry, _, found := strings.CutLast(file, "-")
+	if !found || !strings.HasPrefix(file, mapreduce.CacheDir) || !mapreduce.IsOwnFile(entry) {
 		return nil
 	}
-	return store.Remove(ctx, file[:end])
+	return store.Remove(ctx, entry)
 }
 
 // cacheEntry describes the files of one cached result.

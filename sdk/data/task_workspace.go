@@ -47,8 +47,8 @@ const marker = "job"
 func dirOf(ctx context.Context, suffix string) string {
 	info := sdk.Info(ctx)
 	name := "only"
-	if i := strings.LastIndexByte(info.Step, '/'); i >= 0 {
-		name = fmt.Sprintf("%08x", crc32.Checksum([]byte(info.Step[:i]), castagnoli))
+	if scope, _, found := strings.CutLast(info.Step, "/"); found {
+		name = fmt.Sprintf("%08x", crc32.Checksum([]byte(scope), castagnoli))
 	}
 	return mapreduce.JobDir(info.Job) + name + "-" + suffix + "/"
 }

@@ -42,8 +42,8 @@ func (d *dashboard) createLink(w http.ResponseWriter, r *http.Request) {
 func externalURL(r *http.Request) string {
 	if page, err := url.Parse(r.Referer()); err == nil && page.Host == r.Host {
 		// The prefix itself may contain Path.
-		if at := strings.LastIndex(page.EscapedPath(), Path); at >= 0 {
-			return page.Scheme + "://" + page.Host + page.EscapedPath()[:at]
+		if prefix, _, found := strings.CutLast(page.EscapedPath(), Path); found {
+			return page.Scheme + "://" + page.Host + prefix
 		}
 	}
 	if r.TLS != nil {

@@ -54,11 +54,11 @@ func merge(earlier, later string) string {
 }
 
 func split(warning string) (text string, others []string) {
-	i := strings.LastIndex(warning, othersIntro)
-	if i < 0 {
+	text, list, found := strings.CutLast(warning, othersIntro)
+	if !found {
 		return warning, nil
 	}
-	return warning[:i], strings.Split(warning[i+len(othersIntro):], ", ")
+	return text, strings.Split(list, ", ")
 }
 
 func jobOf(warning string) string {

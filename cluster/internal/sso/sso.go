@@ -30,12 +30,12 @@ type Rule struct {
 
 // ParseRule parses WHO=ROLE or WHO=ROLE:NAMESPACE+NAMESPACE.
 func ParseRule(text string) (r Rule, err error) {
-	i := strings.LastIndex(text, "=")
-	if i <= 0 {
+	who, grant, found := strings.CutLast(text, "=")
+	if !found || who == "" {
 		return r, fmt.Errorf("invalid rule %q: expected WHO=ROLE or WHO=ROLE:NAMESPACE+NAMESPACE, where WHO is user:NAME, group:NAME, domain:NAME or *", text)
 	}
-	role, namespaces, scoped := strings.Cut(text[i+1:], ":")
-	r.Who = text[:i]
+	role, namespaces, scoped := strings.Cut(grant, ":")
+	r.Who = who
 	if err := checkSubject(r.Who); err != nil {
 		return r, fmt.Errorf("%q: %w", text, err)
 	}

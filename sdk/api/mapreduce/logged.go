@@ -40,9 +40,9 @@ func (l *Logged) Add(line string) {
 
 // cutNumber removes an attribute from the end of a line.
 func cutNumber(line, key string) (string, int64) {
-	if i := strings.LastIndex(line, key); i >= 0 {
-		if n, err := strconv.ParseInt(line[i+len(key):], 10, 64); err == nil {
-			return line[:i], n
+	if rest, digits, found := strings.CutLast(line, key); found {
+		if n, err := strconv.ParseInt(digits, 10, 64); err == nil {
+			return rest, n
 		}
 	}
 	return line, 0

@@ -29,9 +29,9 @@ type Field struct {
 func (f Field) Matches(name string) bool { return strings.EqualFold(f.Name, name) }
 
 // Precedes reports whether encoding/json prefers f for a member that matches both fields, and has
-// exactly the name of neither. Go 1.26 takes the first field, and Go 1.27 the first of the shallowest.
+// exactly the name of neither. It takes the first of the shallowest fields.
 func (f Field) Precedes(other Field) bool {
-	if structfield.RewrittenJSON && len(f.Index) != len(other.Index) {
+	if len(f.Index) != len(other.Index) {
 		return len(f.Index) < len(other.Index)
 	}
 	return slices.Compare(f.Index, other.Index) < 0

@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/dag/portable"
-	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 // Encode is json.Marshal with the same bytes under every Go release. Checksums of inputs, the hashes
@@ -20,7 +19,7 @@ import (
 // Such bytes are common, because s[:n] can cut a character in two.
 func Encode(v any) ([]byte, error) {
 	doc, err := json.Marshal(v)
-	if err != nil || !structfield.RewrittenJSON || !bytes.Contains(doc, []byte("\ufffd")) {
+	if err != nil || !bytes.Contains(doc, []byte("\ufffd")) {
 		return doc, err
 	}
 	r := respeller{spellings: map[string][][]byte{}}

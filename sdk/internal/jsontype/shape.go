@@ -10,6 +10,7 @@ import (
 	"encoding"
 	"encoding/hex"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"reflect"
 	"slices"
@@ -150,12 +151,22 @@ func IsBytes(t reflect.Type) bool {
 
 // EncodesItself reports whether t or *t has a method such as MarshalJSON or MarshalText.
 func EncodesItself(t reflect.Type) bool {
-	return implements(t, jsonMarshaler) || implements(t, textMarshaler) || hasNewerMethod(t, false)
+	streams := implements(t, reflect.TypeFor[jsonv2.MarshalerTo]())
+	appends := implements(t, reflect.TypeFor[encoding.TextAppender]())
+	return implements(t, jsonMarshaler) || implements(t, textMarshaler) || ((streams || appends) && !isNumber(t))
 }
 
 // DecodesItself reports whether t or *t has a method such as UnmarshalJSON or UnmarshalText.
 func DecodesItself(t reflect.Type) bool {
-	return implements(t, jsonUnmarshaler) || implements(t, reflect.TypeFor[encoding.TextUnmarshaler]()) || hasNewerMethod(t, true)
+	streams := implements(t, reflect.TypeFor[jsonv2.UnmarshalerFrom]())
+	parses := implements(t, reflect.TypeFor[encoding.TextUnmarshaler]())
+	return implements(t, jsonUnmarshaler) || parses || (streams && !isNumber(t))
+}
+
+// isNumber reports whether t is json.Number or a pointer to one. Its methods only write and read a
+// plain number.
+func isNumber(t reflect.Type) bool {
+	return t == jsonNumberType || t == reflect.PointerTo(jsonNumberType)
 }
 
 // IsKey reports whether t is always encoded as a string, an integer or a bool, which are the values

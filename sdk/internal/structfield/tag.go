@@ -27,14 +27,10 @@ func ParseTag(tags reflect.StructTag) Tag {
 func (t Tag) Has(option string) bool { return slices.Contains(strings.Split(t.Options, ","), option) }
 
 // Embeds reports whether an option makes encoding/json treat the field as embedded.
-func (t Tag) Embeds() bool { return RewrittenJSON && t.Has("embed") }
+func (t Tag) Embeds() bool { return t.Has("embed") }
 
 // IsSkipped reports whether a field has the tag json:"-".
 func IsSkipped(f reflect.StructField) bool { return ParseTag(f.Tag).Skipped }
-
-// RewrittenJSON reports whether encoding/json is the implementation of Go 1.27 and later, which
-// honors more methods and tags. Fanfold must see a type as the program's own encoder does.
-var RewrittenJSON = reflect.TypeFor[json.RawMessage]().Name() != "RawMessage"
 
 // effectiveName returns the name that encoding/json takes from the name in a tag, or "" if it
 // ignores that. Go releases differ in the characters that they accept, so it asks the encoder.

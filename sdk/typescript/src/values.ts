@@ -16,8 +16,7 @@ export const maxInline = 256 << 10;
 const maxValue = 64 << 20;
 
 // Large numbers pass through the JSON functions as strings with this prefix. A reviver that reads their
-// digits would slow down documents whose long numbers are all safe, such as times in microseconds. And
-// on an outdated Node.js, which npm only warns of, JSON.rawJSON would fail a task after its effect.
+// digits would slow down documents whose long numbers are all safe, such as times in microseconds.
 const marker = randomBytes(12).toString("hex");
 const marked = new RegExp(`"${marker}([^"]+)"`, "g");
 

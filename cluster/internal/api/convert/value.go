@@ -72,7 +72,7 @@ const NestingMax = 10_000
 // documents, and a small concurrent submission would wait for all of them.
 const longDocument = 4 << 10
 
-// ValidJSON is like json.Valid, but several times faster, which matters because it reads every
+// ValidJSON is like json.Valid, but faster, which matters because it reads every
 // input and result. gjson has a depth limit of its own, so it is used only for documents with too
 // few brackets to exceed NestingMax.
 func ValidJSON(doc []byte) (valid bool) {

@@ -3,6 +3,7 @@ package jsontree
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"strings"
 )
 
@@ -18,18 +19,10 @@ func Indent(doc string) string {
 }
 
 func isTooDeep(doc string) bool {
-	tokens := json.NewDecoder(strings.NewReader(doc))
-	tokens.UseNumber() // a number out of range must not end the scan
-	for depth := 0; depth <= maxDepth; {
-		token, err := tokens.Token()
-		if err != nil {
+	tokens := jsontext.NewDecoder(strings.NewReader(doc), json.DefaultOptionsV1())
+	for tokens.StackDepth() <= maxDepth {
+		if _, err := tokens.ReadToken(); err != nil {
 			return false
-		}
-		switch token {
-		case json.Delim('['), json.Delim('{'):
-			depth++
-		case json.Delim(']'), json.Delim('}'):
-			depth--
 		}
 	}
 	return true

@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // jobOptionFlags are the flags of `fanfold submit` for a job's start time, retention and metadata.
@@ -173,11 +173,11 @@ func (f *uniqueFlags) fill(o *apiv1.JobOptions) error {
 
 // parseKeyedPeriod parses KEY=DURATION[,MAX]. The durations are returned in milliseconds.
 func parseKeyedPeriod(flag, text string) (key string, period, maxMS int64, err error) {
-	at := strings.LastIndexByte(text, '=')
-	if at < 1 {
+	key, periods, found := strings.CutLast(text, "=")
+	if !found || key == "" {
 		return "", 0, 0, exit.Usagef("invalid %s %q: expected KEY=DURATION", flag, text)
 	}
-	first, second, two := strings.Cut(text[at+1:], ",")
+	first, second, two := strings.Cut(periods, ",")
 	d, err := userinput.ParseDuration(first)
 	if err != nil || d <= 0 {
 		return "", 0, 0, exit.Usagef("%s: %q is not a positive duration, such as 5s or 2m", flag, first)
@@ -189,5 +189,5 @@ func parseKeyedPeriod(flag, text string) (key string, period, maxMS int64, err e
 		}
 		maxMS = userinput.Millis(m)
 	}
-	return text[:at], userinput.Millis(d), maxMS, nil
+	return key, userinput.Millis(d), maxMS, nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -115,18 +115,18 @@ func setOrder(to *apiv1.QueueSettings, text string) error {
 
 func setWeights(to *apiv1.QueueSettings, texts []string) error {
 	for _, text := range texts {
-		i := strings.LastIndexByte(text, '=')
-		if i < 0 {
+		partition, weight, found := strings.CutLast(text, "=")
+		if !found {
 			return exit.Usagef("invalid --weight %q: expected PARTITION=N", text)
 		}
-		n, err := strconv.ParseUint(text[i+1:], 10, 32)
+		n, err := strconv.ParseUint(weight, 10, 32)
 		if err != nil {
-			return exit.Usagef("invalid --weight %q: %q is not a number", text, text[i+1:])
+			return exit.Usagef("invalid --weight %q: %q is not a number", text, weight)
 		}
 		if to.Weights == nil {
 			to.Weights = make(map[string]uint32)
 		}
-		to.Weights[text[:i]] = uint32(n)
+		to.Weights[partition] = uint32(n)
 	}
 	return nil
 }

@@ -279,10 +279,10 @@ func (d *stderrReader) read(ctx context.Context, stderr io.Reader) {
 // optional.
 func parseCounter(line string) (name string, n int64, ok bool) {
 	rest, ok := strings.CutPrefix(line, counterLine)
-	comma := strings.LastIndexByte(rest, ',')
-	if !ok || comma < 1 {
+	name, amount, found := strings.CutLast(rest, ",")
+	if !ok || !found || name == "" {
 		return "", 0, false
 	}
-	n, err := strconv.ParseInt(strings.TrimSpace(rest[comma+1:]), 10, 64)
-	return strings.Replace(rest[:comma], ",", ".", 1), n, err == nil
+	n, err := strconv.ParseInt(strings.TrimSpace(amount), 10, 64)
+	return strings.Replace(name, ",", ".", 1), n, err == nil
 }

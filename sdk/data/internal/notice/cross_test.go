@@ -22,7 +22,6 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/data/parquet"
-	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 // awkward has a field for each type that can share a row with the others, because every row type
@@ -122,10 +121,6 @@ const (
 
 func TestValues_ArriveIntactOrTheJobNamesTheField(t *testing.T) {
 	moment := time.Date(2024, 3, 1, 10, 0, 0, 123456789, time.FixedZone("", 3600))
-	symbolNoticed := viaJSON + "|jsonl|" + cells
-	if structfield.RewrittenJSON { // it accepts a symbol in a name, so nothing is renamed
-		symbolNoticed = ""
-	}
 	cross(t, []sample[awkward]{
 		{field: "Large", value: awkward{Large: math.MaxUint64}},
 		{field: "Float", value: awkward{Float: math.Inf(-1)}, failed: viaJSON + "|jsonl"},
@@ -152,7 +147,7 @@ func TestValues_ArriveIntactOrTheJobNamesTheField(t *testing.T) {
 		{field: "Took", value: awkward{Took: time.Second}, noticed: "parquet"},
 		{field: "Exact", value: awkward{Exact: big.NewRat(617, 50)}, noticed: files},
 		{field: "Count", value: awkward{Count: &sql.NullInt64{Int64: 5, Valid: true}}, noticed: files},
-		{field: "Temp", value: awkward{Weather: &weather{3}}, noticed: symbolNoticed},
+		{field: "Temp", value: awkward{Weather: &weather{3}}}, // its name has a symbol
 		{field: "total", value: awkward{total: 10}, noticed: viaJSON + "|" + files},
 		{field: "users", value: awkward{users: map[int]bool{1: true}}, noticed: "."},
 	})
