@@ -64,7 +64,7 @@ func (w *accessWorld) issueCertificates() {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	members := []authority.Member{{Identity: certs.Identity{Role: certs.Client, Name: "app"}}}
+	members := []authority.Member{{Role: certs.Client, Name: "app"}}
 	for _, id := range []string{"n1", "n2", "n3", "gone", "copy"} {
 		node := certs.Identity{Role: certs.Node, Name: id}
 		members = append(members, authority.Member{Identity: node, Hosts: []string{id}})

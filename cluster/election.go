@@ -148,7 +148,7 @@ func (i *instance) watchLeaderExit(ctx context.Context) {
 		}
 		i.node.logger.Info("the leader's process has exited; starting an election", "leader", id)
 		var answer raft.TimeoutNowResponse
-		request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+		request := &raft.TimeoutNowRequest{ProtocolVersion: raft.ProtocolVersionMax}
 		if err := i.transport.TimeoutNow(raft.ServerID(i.node.cfg.NodeID), i.transport.LocalAddr(), request, &answer); err != nil {
 			i.node.logger.Info("could not start an election; waiting for the heartbeat timeout", "error", err)
 		}

@@ -29,9 +29,9 @@ func newCA(t *testing.T) (dir string, ca *authority.Authority) {
 		t.Fatal(err)
 	}
 	for _, m := range []authority.Member{
-		{Identity: certs.Identity{Role: certs.Node, Name: "n1"}, Hosts: []string{"127.0.0.1"}},
-		{Identity: certs.Identity{Role: certs.Node, Name: "n2"}, Hosts: []string{"n2.example.com"}},
-		{Identity: certs.Identity{Role: certs.Client, Name: "alice"}},
+		{Role: certs.Node, Name: "n1", Hosts: []string{"127.0.0.1"}},
+		{Role: certs.Node, Name: "n2", Hosts: []string{"n2.example.com"}},
+		{Role: certs.Client, Name: "alice"},
 	} {
 		if _, err := ca.Issue(m, time.Hour); err != nil {
 			t.Fatal(err)
@@ -107,7 +107,7 @@ func get(c *http.Client, url string) string {
 func TestTLS_SaysWhatIsMissing(t *testing.T) {
 	ours, ca := newCA(t)
 	theirs, _ := newCA(t)
-	expired, err := ca.Issue(authority.Member{Identity: certs.Identity{Role: certs.Client, Name: "late"}}, -time.Minute)
+	expired, err := ca.Issue(authority.Member{Role: certs.Client, Name: "late"}, -time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}

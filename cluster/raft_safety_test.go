@@ -391,9 +391,7 @@ func TestRaft_ARedundantSnapshotUndoesNoChangeOfMembers(t *testing.T) {
 					}
 				}
 				request := &raft.InstallSnapshotRequest{
-					RPCHeader: raft.RPCHeader{
-						ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.id), Addr: []byte(w.address(leader.id)),
-					},
+					ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.id), Addr: []byte(w.address(leader.id)),
 					SnapshotVersion: meta.Version, Term: i.raft.CurrentTerm(), LastLogIndex: meta.Index, LastLogTerm: meta.Term,
 					Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex, Size: meta.Size,
 				}

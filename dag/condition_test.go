@@ -90,7 +90,7 @@ func TestCondition(t *testing.T) {
 		{`"` + strings.Repeat("x", maxConditionValue) + `"`, `1`, false, "too long to decide by"},
 	} {
 		w := Condition{Of: Input(), Not: c.not}
-		for _, is := range strings.Fields(c.is) {
+		for is := range strings.FieldsSeq(c.is) {
 			w.Is = append(w.Is, Raw(is))
 		}
 		got := "false"

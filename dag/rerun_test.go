@@ -61,7 +61,7 @@ func rerunGraph(t *testing.T, lines ...string) *Graph {
 // rerunHistory reads one word for each step: "-" for a step that never began, or letters for
 // began, succeeded, compensated, not taken and forced, and the digit of a race's winner.
 func rerunHistory(text string) (all []StepHistory) {
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		has := func(letter string) bool { return strings.Contains(word, letter) }
 		h := StepHistory{Began: has("b") || has("s"), Succeeded: has("s"), Compensated: has("c"), NotTaken: has("n"), Forced: has("f")}
 		if i := strings.IndexAny(word, "0123456789"); i >= 0 {

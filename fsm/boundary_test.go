@@ -24,7 +24,7 @@ func TestFeatures_DoNotUseMachineFields(t *testing.T) {
 	isMachine := regexp.MustCompile(`\bm \*kernel\.Machine|\bm := \w+\.(Env|Machine)\b`)
 	root, _ := filepath.Glob("*.go")
 	var features []string
-	for _, dir := range strings.Fields(`audit batches children compensation deadletter namespaces queues schedules
+	for dir := range strings.FieldsSeq(`audit batches children compensation deadletter namespaces queues schedules
 		signals tasklog tokens unique view webhooks`) {
 		files, _ := filepath.Glob("internal/" + dir + "/*.go")
 		if len(files) == 0 {
@@ -40,7 +40,7 @@ func TestFeatures_DoNotUseMachineFields(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, function := range strings.Split(string(source), "\nfunc ") {
+		for function := range strings.SplitSeq(string(source), "\nfunc ") {
 			uses := viaM.FindAllString(function, -1)
 			if isMachine.MatchString(function) {
 				uses = append(uses, viaVariable.FindAllString(function, -1)...)

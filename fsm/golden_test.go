@@ -93,7 +93,7 @@ func TestGolden_LogHasEveryField(t *testing.T) {
 // TestGolden_LogDecodes checks that the pinned bytes decode, independently of the encoder.
 func TestGolden_LogDecodes(t *testing.T) {
 	datadriven.RunTest(t, "testdata/log.golden", func(t *testing.T, d *datadriven.TestData) string {
-		for _, line := range strings.Split(strings.TrimSpace(d.Expected), "\n") {
+		for line := range strings.SplitSeq(strings.TrimSpace(d.Expected), "\n") {
 			name, data, _ := strings.Cut(line, " ")
 			raw, err := hex.DecodeString(data)
 			if err != nil {

@@ -205,8 +205,7 @@ type verdict struct {
 // classify interprets the error of a try at base, and updates the route accordingly.
 func (c *Client) classify(base string, err error) verdict {
 	err = wireError(err)
-	var api *APIError
-	if errors.As(err, &api) {
+	if api, ok := errors.AsType[*APIError](err); ok {
 		switch api.Code {
 		case "NOT_LEADER":
 			c.router.Forget(base)
@@ -410,8 +409,7 @@ func (e *unreachableError) Unwrap() []error { return []error{ErrNoLeader, contex
 
 // plainText returns an error's message without Connect's code prefix.
 func plainText(err error) string {
-	var ce *connect.Error
-	if errors.As(err, &ce) {
+	if ce, ok := errors.AsType[*connect.Error](err); ok {
 		return ce.Message()
 	}
 	return err.Error()

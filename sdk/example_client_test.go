@@ -107,8 +107,7 @@ func ExampleTask_Attach() {
 func ExampleJobError() {
 	w := sdk.NewWorkflow("odds", func(ns sdk.Ref[[]int]) sdk.Ref[[]int] { return sdk.Each(ns, odd) })
 	_, err := run(w, []int{1, 3, 4})
-	var failed *sdk.JobError
-	if errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*sdk.JobError](err); ok {
 		fmt.Println(failed.State, failed.Step, failed.Shard, failed.Message)
 	}
 	// Output: FAILURE odd 2 4 is even

@@ -60,8 +60,7 @@ func (c *Client) awaitStored(ctx context.Context, id string) ([]byte, error) {
 		return nil, fmt.Errorf("sdk: await job %s: %w", id, apiError(r.Refused))
 	}
 	if err := jobError(id, State(r.State), r.Error); err != nil {
-		var failed *JobError
-		if errors.As(err, &failed) {
+		if failed, ok := errors.AsType[*JobError](err); ok {
 			failed.NotCompensated = r.NotCompensated
 			u := c.awaitUndo(ctx, failed, r.Undo)
 			failed.FinallyOnly, failed.EarlierRunsKept = u.GetFinallyOnly(), u.GetKeepsEarlierRuns()

@@ -202,8 +202,7 @@ func failure(err error) *apiv1.Failure {
 	if limit := (*limitError)(nil); errors.As(err, &limit) {
 		limit.describe(f.Error)
 	}
-	var p *PanicError
-	if errors.As(err, &p) {
+	if p, ok := errors.AsType[*PanicError](err); ok {
 		f.Error.Stack = clip(string(p.Stack), maxErrorStack)
 	}
 	var permanent *permanentError
@@ -212,8 +211,7 @@ func failure(err error) *apiv1.Failure {
 	if unreachable, ok := errors.AsType[*link.UnreachableError](err); ok {
 		f.UnreachableMs = milliseconds(unreachable.Waited)
 	}
-	var delay *delayError
-	if errors.As(err, &delay) {
+	if delay, ok := errors.AsType[*delayError](err); ok {
 		if delay.limited {
 			f.RateLimitedMs = milliseconds(delay.delay)
 			return f

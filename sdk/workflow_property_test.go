@@ -78,8 +78,8 @@ func (m typeMaker) fill(v reflect.Value) {
 		v.Set(reflect.New(v.Type().Elem()))
 		m.fill(v.Elem())
 	case v.Kind() == reflect.Struct:
-		for i := range v.NumField() {
-			m.fill(v.Field(i))
+		for _, field := range v.Fields() {
+			m.fill(field)
 		}
 	default:
 		values := leafValues(v.Type())

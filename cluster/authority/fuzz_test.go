@@ -20,7 +20,7 @@ func FuzzFolder(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	dir, err := a.Issue(Member{Identity: certs.Identity{Role: certs.Node, Name: "n1"}, Hosts: []string{"localhost", "127.0.0.1"}}, 24*time.Hour)
+	dir, err := a.Issue(Member{Role: certs.Node, Name: "n1", Hosts: []string{"localhost", "127.0.0.1"}}, 24*time.Hour)
 	if err != nil {
 		f.Fatal(err)
 	}

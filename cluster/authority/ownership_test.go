@@ -22,7 +22,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func node(name string) Member { return Member{Identity: certs.Identity{Role: certs.Node, Name: name}} }
+func node(name string) Member { return Member{Role: certs.Node, Name: name} }
 
 // withNodes creates a CA with the members a and web.
 func withNodes(t *testing.T) *Authority {

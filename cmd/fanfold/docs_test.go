@@ -10,7 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 const (
@@ -49,7 +49,7 @@ func TestDocs_RefusalsHaveTheExitCodesOfThePage(t *testing.T) {
 		"WEBHOOK_PAUSED": true, // sent only to webhook senders
 	}
 	for _, row := range refusalRow.FindAllStringSubmatch(string(page), -1) {
-		for _, code := range strings.Split(row[1], ", ") {
+		for code := range strings.SplitSeq(row[1], ", ") {
 			known[code] = true
 			if got, _ := exit.Of(apiclient.Refused(&apiv1.ErrorInfo{Code: code})); fmt.Sprint(int(got)) != row[3] {
 				t.Errorf("%s ends the command with %d, the page says %s", code, got, row[3])

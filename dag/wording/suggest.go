@@ -36,8 +36,7 @@ func fieldsOf(t reflect.Type, seen map[reflect.Type]bool, names *[]string) {
 		return
 	}
 	seen[t] = true
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" {
 			*names = append(*names, name)
 		}

@@ -47,7 +47,7 @@ func section(t *testing.T, path, heading string) string {
 func rows(t *testing.T, path, heading string) (all [][]string) {
 	t.Helper()
 	body := false
-	for _, line := range strings.Split(section(t, path, heading), "\n") {
+	for line := range strings.SplitSeq(section(t, path, heading), "\n") {
 		switch {
 		case !strings.HasPrefix(line, "|"):
 			body = false

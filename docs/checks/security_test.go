@@ -23,8 +23,8 @@ func secured(t *testing.T) (address, folder string) {
 		t.Fatal(err)
 	}
 	for _, m := range []authority.Member{
-		{Identity: certs.Identity{Role: certs.Node, Name: "n1"}, Hosts: []string{"127.0.0.1"}},
-		{Identity: certs.Identity{Role: certs.Client, Name: "alice"}},
+		{Role: certs.Node, Name: "n1", Hosts: []string{"127.0.0.1"}},
+		{Role: certs.Client, Name: "alice"},
 	} {
 		if folder, err = ca.Issue(m, time.Hour); err != nil {
 			t.Fatal(err)

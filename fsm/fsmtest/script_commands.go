@@ -82,7 +82,7 @@ func sharedSlots(d *datadriven.TestData, c *fsmpb.Command) *fsmpb.Command {
 		o.Slots = uint32(n)
 		o.Strict = arg(d, "strict") != ""
 		o.Queues = nil
-		for _, q := range strings.Split(arg(d, "queues"), ",") {
+		for q := range strings.SplitSeq(arg(d, "queues"), ",") {
 			name, weight, _ := strings.Cut(q, "/")
 			w, _ := strconv.Atoi(weight)
 			o.Queues = append(o.Queues, &fsmpb.QueueSlots{Queue: name, Slots: uint32(w)})

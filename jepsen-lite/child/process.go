@@ -161,8 +161,7 @@ func (p *Process) ExitedByItself() bool { return !p.Running() && p.unasked }
 
 // exitError describes the exit status of an ended process; nil for success.
 func (p *Process) exitError() error {
-	var exited *exec.ExitError
-	if errors.As(p.err, &exited) {
+	if exited, ok := errors.AsType[*exec.ExitError](p.err); ok {
 		return fmt.Errorf("%s exited with %s: %s\nits log is %s", p.Name, exited.ProcessState, lastLine(p.Log), p.Log)
 	}
 	return p.err

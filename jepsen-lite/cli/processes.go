@@ -108,8 +108,7 @@ func nodeCommand() *cobra.Command {
 			if err == nil {
 				err = errors.Join(node.Run(ctx), node.Close())
 			}
-			var stopped *cluster.ExitError
-			if errors.As(err, &stopped) {
+			if stopped, ok := errors.AsType[*cluster.ExitError](err); ok {
 				return &Error{stopped.Code, err}
 			}
 			return err

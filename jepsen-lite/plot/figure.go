@@ -100,7 +100,7 @@ const lineWide = 150
 func wrap(lines []string) (all []string) {
 	for _, line := range lines {
 		now := ""
-		for _, word := range strings.Fields(line) {
+		for word := range strings.FieldsSeq(line) {
 			if now != "" && len(now)+1+len(word) > lineWide {
 				all = append(all, now)
 				now = ""

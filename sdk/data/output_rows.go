@@ -46,11 +46,12 @@ var notInName = regexp.MustCompile(`[^\w]+`)
 
 func rowsSuffix(layout Layout, by []string) string {
 	escape := func(s string) string { return fmt.Sprintf("-%x-", s) }
-	suffix := ".rows." + string(layout)
+	var suffix strings.Builder
+	suffix.WriteString(".rows." + string(layout))
 	for _, column := range by {
-		suffix += ".by-" + notInName.ReplaceAllStringFunc(column, escape)
+		suffix.WriteString(".by-" + notInName.ReplaceAllStringFunc(column, escape))
 	}
-	return suffix
+	return suffix.String()
 }
 
 // plainRow returns a type like Row[NoKey, V].

@@ -143,7 +143,7 @@ type endInput[Written any] struct {
 // settings returns a partition with what all have in common.
 func (in endInput[Written]) settings() dividedPartition {
 	if len(in.Parts) == 0 {
-		return dividedPartition{partition: partition{Folder: in.Folder}}
+		return dividedPartition{Folder: in.Folder}
 	}
 	return in.Parts[0]
 }

@@ -9,6 +9,7 @@ import (
 	"math/bits"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"unsafe"
 )
 
@@ -248,10 +249,10 @@ func (pl *planner) cachedBounds(ctx context.Context, pieces [][]piece) (bounds [
 // boundsKey changes when the size of the input passes a power of two.
 func (pl *planner) boundsKey(pieces [][]piece) string {
 	inputs, _ := json.Marshal(pl.source.Inputs) // they come from JSON
-	var params string
+	var params strings.Builder
 	for _, a := range pl.source.Params {
-		params += fmt.Sprintf(" %q %s", a.Name, a.Value.doc)
+		fmt.Fprintf(&params, " %q %s", a.Name, a.Value.doc)
 	}
-	inputs = append(inputs, cmp.Or(pl.work.ParamsHash, params)...)
+	inputs = append(inputs, cmp.Or(pl.work.ParamsHash, params.String())...)
 	return fmt.Sprintf("bounds %d %v %s", bits.Len64(uint64(totalSize(pieces))), cachedName(pl.keys.Type), inputs)
 }

@@ -85,12 +85,12 @@ type recipient struct {
 func Ask[T any](
 	ctx context.Context, name string, link sdk.Link[T], send func(ctx context.Context, url string) error,
 ) *Question[T] {
-	q := &Question[T]{question: question{
+	q := &Question[T]{
 		name:       name,
 		link:       sdk.Link[any]{Asks: link.Asks, Within: link.Within, At: link.At},
 		typ:        (*T)(nil),
 		recipients: []recipient{{link.For, send}},
-	}}
+	}
 	q.future = future{into: &q.answer, question: &q.question}
 	for _, a := range link.Answers {
 		q.link.Answers = append(q.link.Answers, sdk.Answer[any]{Label: a.Label, Value: a.Value})

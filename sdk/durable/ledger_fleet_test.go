@@ -189,7 +189,7 @@ func afterEffect(ctx context.Context, kind string, repeated bool) error {
 
 // submit starts a program, directly or through ledgerCaller, and fills its inbox.
 func (f *ledgerFleet) submit(through *sdk.Task[program, uint32], seed uint64, ops []op) *ledgerJob {
-	j := &ledgerJob{program: program{Ledger: int(seed), Ops: ops}}
+	j := &ledgerJob{Ledger: int(seed), Ops: ops}
 	j.Job = submit(f.world, through, j.program, uniqueKey(seed))
 	j.function = j.ID()
 	if through == ledgerCaller {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -188,8 +189,8 @@ func (s *script) attempt(task string) (lose, failure *countdown) {
 			}
 		}
 	}
-	for i := len(s.failures) - 1; i >= 0; i-- {
-		if c := s.failures[i]; c.task == task && c.left > 0 {
+	for _, c := range slices.Backward(s.failures) {
+		if c.task == task && c.left > 0 {
 			c.left--
 			return lose, c
 		}

@@ -265,7 +265,7 @@ func (c *Cluster) group(id string) (all []*node) {
 // campaign makes a node start an election, as in a leadership transfer. Precondition: mu is held.
 func (c *Cluster) campaign(n *node) {
 	wire := c.transports[raftAddress(n.peer)]
-	ask := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	ask := &raft.TimeoutNowRequest{ProtocolVersion: raft.ProtocolVersionMax}
 	go func() {
 		_ = wire.TimeoutNow(raft.ServerID(n.peer.ID), wire.LocalAddr(), ask, new(raft.TimeoutNowResponse))
 	}()

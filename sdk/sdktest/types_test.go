@@ -91,8 +91,7 @@ func TestTypes_AnUndecodableValueFailsOnlyItsJob(t *testing.T) {
 			t.Errorf("the other task gives %v, %v", got, err)
 		}
 		_, err = bad.Await(ctx)
-		var job *sdk.JobError
-		if !errors.As(err, &job) {
+		if _, ok := errors.AsType[*sdk.JobError](err); !ok {
 			t.Fatalf("got %v", err)
 		}
 		for _, want := range []string{`mailOther.to`, `{"gone":bool,"inner":null,"size":int,"to":string}`, `{"to":[string]}`} {

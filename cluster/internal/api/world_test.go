@@ -307,8 +307,7 @@ func result(a *apiv1.Assignment, doc string) *apiv1.WorkRequest {
 
 // infoOf is the detail of an error; nil: it has none.
 func infoOf(err error) *apiv1.ErrorInfo {
-	var ce *connect.Error
-	if errors.As(err, &ce) {
+	if ce, ok := errors.AsType[*connect.Error](err); ok {
 		for _, d := range ce.Details() {
 			if v, err := d.Value(); err == nil {
 				if info, ok := v.(*apiv1.ErrorInfo); ok {

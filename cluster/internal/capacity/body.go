@@ -91,7 +91,7 @@ func (b *body) Read(p []byte) (int, error) {
 // A message is never rejected, because that would end a worker's stream. On HTTP/2 it cannot wait
 // either, so it is then read without a reservation.
 func (t *Transfer) Meter(r *http.Request, stream bool) {
-	r.Body = &messages{body: body{ReadCloser: r.Body, transfer: t}, ctx: r.Context(), stream: stream}
+	r.Body = &messages{ReadCloser: r.Body, transfer: t, ctx: r.Context(), stream: stream}
 }
 
 // messages follows the framing that Connect streams and gRPC share: a byte of flags, a length of

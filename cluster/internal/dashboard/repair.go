@@ -91,11 +91,11 @@ func (v *rerunView) dropCommands() {
 // withoutCommands cuts a message before the sentence or clause that has its first command. It leaves a
 // message whole that would then be empty.
 func withoutCommands(message string) string {
-	at := strings.Index(message, "`fanfold ")
-	if at < 0 {
+	before, _, ok := strings.Cut(message, "`fanfold ")
+	if !ok {
 		return message
 	}
-	end := max(strings.LastIndex(message[:at], ". "), strings.LastIndex(message[:at], ": "))
+	end := max(strings.LastIndex(before, ". "), strings.LastIndex(before, ": "))
 	if end <= 0 {
 		return message
 	}

@@ -46,8 +46,7 @@ func call[Q, R any](ctx context.Context, f func(context.Context, *Q) (*R, error)
 
 // errorText returns an error's message without its Connect code.
 func errorText(err error) string {
-	var ce *connect.Error
-	if errors.As(err, &ce) {
+	if ce, ok := errors.AsType[*connect.Error](err); ok {
 		return ce.Message()
 	}
 	return err.Error()

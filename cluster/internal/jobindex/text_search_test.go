@@ -54,7 +54,7 @@ func (s *textWorld) search(f *TextIndex, text string, limit int) (found []int) {
 	defer v.Close()
 	var last fsm.JobID
 	for after := (fsm.JobID{}); ; {
-		page, err := f.Find(v, TextQuery{JobFilter: fsm.JobFilter{Namespace: "default"}, Text: text, After: after, Limit: limit})
+		page, err := f.Find(v, TextQuery{Namespace: "default", Text: text, After: after, Limit: limit})
 		if err != nil {
 			s.t.Fatal(err)
 		}

@@ -24,7 +24,7 @@ func guard(t *testing.T, entries uint64) (g *GuardedLog, fails *[]error) {
 	}
 	fails = new([]error)
 	fail := func(_ string, err error) { *fails = append(*fails, err) }
-	return &GuardedLog{LogStore: store, Guard: Guard{Begin: func(string) func() { return func() {} }, Fail: fail},
+	return &GuardedLog{LogStore: store, Begin: func(string) func() { return func() {} }, Fail: fail,
 		Floor: func() uint64 { return 0 }, Applied: func() uint64 { return 0 }}, fails
 }
 

@@ -86,8 +86,8 @@ func grants(t *testing.T, image []byte, term uint64, candidate string, lastLogTe
 	defer func() { _ = r.Shutdown().Error() }()
 	var reply raft.RequestVoteResponse
 	if err := caller.RequestVote("voter", address, &raft.RequestVoteRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: conf.ProtocolVersion, Addr: []byte(candidate)},
-		Term:      term, LastLogIndex: 1, LastLogTerm: lastLogTerm,
+		ProtocolVersion: conf.ProtocolVersion, Addr: []byte(candidate),
+		Term: term, LastLogIndex: 1, LastLogTerm: lastLogTerm,
 	}, &reply); err != nil {
 		t.Fatal(err)
 	}

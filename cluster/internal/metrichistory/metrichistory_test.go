@@ -21,7 +21,7 @@ type node struct {
 }
 
 func newNode(t *testing.T) *node {
-	n := &node{Harness: fsmtest.NewHarness(t), Recorder: Recorder{Store: New()}}
+	n := &node{Harness: fsmtest.NewHarness(t), Store: New()}
 	n.M.Opts.CheckInvariants = false
 	n.Follow(n.M, 0)
 	n.Apply(fsm.FinishUpgrade(fsm.Version))
@@ -164,7 +164,7 @@ func TestHistory_IsBounded(t *testing.T) {
 	add := func(names ...string) {
 		r := new(fsm.Reading)
 		for _, name := range names {
-			r.Samples = append(r.Samples, &fsm.Sample{Route: fsm.Route{Namespace: "default", Queue: "q", Task: name}, WallMS: now, Succeeded: 1})
+			r.Samples = append(r.Samples, &fsm.Sample{Namespace: "default", Queue: "q", Task: name, WallMS: now, Succeeded: 1})
 		}
 		s.add(Moment{WallMS: now}, r, nil)
 	}

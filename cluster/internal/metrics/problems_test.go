@@ -25,7 +25,7 @@ func scrapeProblems(t *testing.T, namespaces int) string {
 		survey.Problems[ns] = []*apiv1.Problem{
 			{Code: "FAILING", Severe: true, Task: "t"}, {Code: "DEAD_JOBS"}, {Code: "LONG_WAITS", EndedMs: 1},
 		}
-		survey.Census = append(survey.Census, &fsm.RouteCensus{Route: fsm.Route{Namespace: ns}, Retrying: 2})
+		survey.Census = append(survey.Census, &fsm.RouteCensus{Namespace: ns, Retrying: 2})
 	}
 	n := newNode(t)
 	w := httptest.NewRecorder()

@@ -28,7 +28,7 @@ func (r *run) createCA() (err error) {
 	if r.ca, err = authority.Create(r.caDir()); err != nil {
 		return err
 	}
-	if err := r.issue(authority.Member{Identity: certs.Identity{Role: certs.Client, Name: clientName}}); err != nil {
+	if err := r.issue(authority.Member{Role: certs.Client, Name: clientName}); err != nil {
 		return err
 	}
 	r.http, err = NewHTTPClient(r.site, r.certificatesOf(clientName))
@@ -36,7 +36,7 @@ func (r *run) createCA() (err error) {
 }
 
 func (r *run) issueNodeCertificate(n *node) error {
-	return r.issue(authority.Member{Identity: certs.Identity{Role: certs.Node, Name: n.id}, Hosts: []string{n.host}})
+	return r.issue(authority.Member{Role: certs.Node, Name: n.id, Hosts: []string{n.host}})
 }
 
 func (r *run) issue(m authority.Member) error {

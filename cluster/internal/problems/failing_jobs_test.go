@@ -14,9 +14,8 @@ import (
 // jobsAt returns jobs that ended some time ago, after a lifetime.
 func jobsAt(age, life time.Duration, succeeded, failed uint64) metrichistory.Interval {
 	lifeMS := uint64(life.Milliseconds())
-	return metrichistory.Interval{StartMS: ago(age), EndMS: ago(age) + fsm.SampleMS, Point: metrichistory.Point{
-		Succeeded: succeeded, SucceededLifeMS: succeeded * lifeMS, Failed: failed, RunMS: failed * lifeMS,
-	}}
+	return metrichistory.Interval{StartMS: ago(age), EndMS: ago(age) + fsm.SampleMS,
+		Succeeded: succeeded, SucceededLifeMS: succeeded * lifeMS, Failed: failed, RunMS: failed * lifeMS}
 }
 
 // verdict returns "", "listed" or "severe" for the current problem with a code.
@@ -44,7 +43,7 @@ func workflowFacts(intervals []metrichistory.Interval, diedMS ...int64) Facts {
 	dead := &fsm.DeadWorkflow{DiedMS: diedMS, TopLevel: uint64(len(diedMS)), WorstHour: uint64(len(diedMS))}
 	dead.Newest.Workflow = "w"
 	return Facts{
-		Workflows: []metrichistory.Timeline{{Key: metrichistory.Key{Task: "w"}, Intervals: intervals}},
+		Workflows: []metrichistory.Timeline{{Task: "w", Intervals: intervals}},
 		Dead:      []*fsm.DeadWorkflow{dead},
 	}
 }
@@ -121,7 +120,7 @@ func TestDeadJobs_VerdictDoesNotChangeWithTheResolution(t *testing.T) {
 	point := func(age time.Duration, succeeded uint64, active time.Duration) []metrichistory.Interval {
 		return []metrichistory.Interval{{
 			StartMS: ago(age), EndMS: ago(age - step),
-			Point: metrichistory.Point{Succeeded: succeeded, ActiveMS: active.Milliseconds()},
+			Succeeded: succeeded, ActiveMS: active.Milliseconds(),
 		}}
 	}
 	for _, c := range []struct {
@@ -159,7 +158,7 @@ func TestFailing_IsNotSevereWhileRetriesSucceed(t *testing.T) {
 			now: metrichistory.Point{Succeeded: 500, Failed: 500, Recovered: 10}, want: "severe",
 		},
 	} {
-		line := metrichistory.Timeline{Key: metrichistory.Key{Task: "t"}, Intervals: []metrichistory.Interval{
+		line := metrichistory.Timeline{Task: "t", Intervals: []metrichistory.Interval{
 			{StartMS: ago(time.Hour), EndMS: ago(6 * time.Minute), Point: c.earlier},
 			{StartMS: ago(6 * time.Minute), EndMS: now, Point: c.now},
 		}}

@@ -259,11 +259,12 @@ func (f *Facts) explain(s fsm.Subject) string {
 }
 
 func shellWords(words []string) string {
-	text := "fanfold"
+	var text strings.Builder
+	text.WriteString("fanfold")
 	for _, w := range words {
-		text += " " + quote(w)
+		text.WriteString(" " + quote(w))
 	}
-	return text
+	return text.String()
 }
 
 var plainWord = regexp.MustCompile(`^[\w.,:/@+=-]+$`)

@@ -50,16 +50,16 @@ func TestFind_OneProblemHidesNoOther(t *testing.T) {
 		},
 		Attempts: []fsm.LongAttempt{
 			{Worker: "w", Task: "a", TimedOut: true, Like: 1},
-			{Worker: "w", Task: "a", Subject: fsm.Subject{Step: "s", Item: "item 7"}, SinceMS: ago(LongAttempt), Siblings: 3, SiblingMS: 200},
-			{Worker: "w", Task: "b", Subject: fsm.Subject{Step: "s", Item: "item 8"}, SinceMS: ago(time.Minute), Siblings: 3, SiblingMS: 13_000},
-			{Worker: "w", Task: "quick", Subject: fsm.Subject{Step: "s"}, SinceMS: ago(time.Hour)},
-			{Worker: "w", Task: "quick", Subject: fsm.Subject{Step: "s"}, SinceMS: ago(59 * time.Second)},
-			{Worker: "w", Task: "unknown", Subject: fsm.Subject{Step: "s"}, SinceMS: ago(time.Hour)},
-			{Worker: "w", Task: "c", Subject: fsm.Subject{Step: "s"}, SinceMS: ago(time.Hour), CanceledMS: ago(time.Minute)},
+			{Worker: "w", Task: "a", Step: "s", Item: "item 7", SinceMS: ago(LongAttempt), Siblings: 3, SiblingMS: 200},
+			{Worker: "w", Task: "b", Step: "s", Item: "item 8", SinceMS: ago(time.Minute), Siblings: 3, SiblingMS: 13_000},
+			{Worker: "w", Task: "quick", Step: "s", SinceMS: ago(time.Hour)},
+			{Worker: "w", Task: "quick", Step: "s", SinceMS: ago(59 * time.Second)},
+			{Worker: "w", Task: "unknown", Step: "s", SinceMS: ago(time.Hour)},
+			{Worker: "w", Task: "c", Step: "s", SinceMS: ago(time.Hour), CanceledMS: ago(time.Minute)},
 		},
 		Timelines: []metrichistory.Timeline{
-			{Key: metrichistory.Key{Task: "quick"}, Intervals: []metrichistory.Interval{{EndMS: ago(time.Hour), Point: metrichistory.Point{Succeeded: 9, RunP99: 50}}}},
-			{Key: metrichistory.Key{Queue: "idle"}, Intervals: []metrichistory.Interval{{EndMS: ago(time.Minute), Point: metrichistory.Point{WaitP99: 90_000}}}},
+			{Task: "quick", Intervals: []metrichistory.Interval{{EndMS: ago(time.Hour), Succeeded: 9, RunP99: 50}}},
+			{Queue: "idle", Intervals: []metrichistory.Interval{{EndMS: ago(time.Minute), WaitP99: 90_000}}},
 		},
 		Lost: []fsm.LostWorker{{Name: "new", WallMS: ago(time.Minute)}, {Name: "new", WallMS: ago(time.Hour)}, {Name: "old", WallMS: ago(23 * time.Hour)}},
 	}))
@@ -112,7 +112,7 @@ type phase struct {
 
 // timeline draws perStep attempts for each 5 seconds of phases that end now.
 func timeline(r *rand.Rand, perStep int, phases ...phase) metrichistory.Timeline {
-	line, at := metrichistory.Timeline{Key: metrichistory.Key{Task: "t"}}, int64(now)
+	line, at := metrichistory.Timeline{Task: "t"}, int64(now)
 	for _, p := range phases {
 		at -= p.lasts.Milliseconds()
 	}
@@ -199,9 +199,9 @@ func TestBackedUp_IsSevereUnlessTheBacklogClearlyShrinks(t *testing.T) {
 			Waiting: []fsm.WaitingRoute{
 				{Queue: "q", QueueWorkers: 1, Workers: 1, Free: fsm.WaitingTask{SinceMS: ago(time.Hour)}},
 			},
-			Timelines: []metrichistory.Timeline{{Key: metrichistory.Key{Queue: "q"}, Intervals: []metrichistory.Interval{
-				{EndMS: ago(59 * time.Minute), Point: metrichistory.Point{Backlog: c.before}},
-				{EndMS: now, Point: metrichistory.Point{Backlog: c.pending, Started: c.started}},
+			Timelines: []metrichistory.Timeline{{Queue: "q", Intervals: []metrichistory.Interval{
+				{EndMS: ago(59 * time.Minute), Backlog: c.before},
+				{EndMS: now, Backlog: c.pending, Started: c.started},
 			}}},
 		})
 		if all[0].Severe != c.severe {
@@ -211,9 +211,9 @@ func TestBackedUp_IsSevereUnlessTheBacklogClearlyShrinks(t *testing.T) {
 }
 
 func TestExpiring_AddsUpWithFailures(t *testing.T) {
-	in := metrichistory.Interval{StartMS: ago(time.Minute), EndMS: now}
-	in.Point = metrichistory.Point{Succeeded: 840, Failed: 80, Expired: 80}
-	all := find(Facts{Timelines: []metrichistory.Timeline{{Key: metrichistory.Key{Task: "t"}, Intervals: []metrichistory.Interval{in}}}})
+	in := metrichistory.Interval{StartMS: ago(time.Minute), EndMS: now,
+		Point: metrichistory.Point{Succeeded: 840, Failed: 80, Expired: 80}}
+	all := find(Facts{Timelines: []metrichistory.Timeline{{Task: "t", Intervals: []metrichistory.Interval{in}}}})
 	if len(all) != 1 || !all[0].Severe {
 		t.Error(all)
 	}
@@ -269,7 +269,7 @@ func TestFind_OnlyRepeatedInterruptionsByShutdownsAreAProblem(t *testing.T) {
 }
 
 func TestFind_SuggestsOnlyCommandsThatTheClusterVersionHas(t *testing.T) {
-	retries := &fsm.RouteCensus{Route: fsm.Route{Task: "t"}, CommonFingerprint: 1}
+	retries := &fsm.RouteCensus{Task: "t", CommonFingerprint: 1}
 	retries.MostFailed.Times = 7
 	paused := fsm.WaitingTask{SinceMS: now, Limit: "paused", Throttle: fsm.Throttle{Held: true}}
 	var got []string

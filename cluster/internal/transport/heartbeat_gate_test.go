@@ -40,9 +40,8 @@ func TestHeartbeatGate_DeposedLeaderAppendsNothingUnderTheNewTerm(t *testing.T) 
 	successor := NewRaft(listen(t, ""), hclog.NewNullLogger())
 	defer Close(successor)
 	term := r.CurrentTerm() + 1
-	heartbeat := &raft.AppendEntriesRequest{Term: term, RPCHeader: raft.RPCHeader{
-		ProtocolVersion: conf.ProtocolVersion, ID: []byte("new"), Addr: []byte(successor.LocalAddr()),
-	}}
+	heartbeat := &raft.AppendEntriesRequest{Term: term,
+		ProtocolVersion: conf.ProtocolVersion, ID: []byte("new"), Addr: []byte(successor.LocalAddr())}
 	var reply raft.AppendEntriesResponse
 	if err := successor.AppendEntries(conf.LocalID, transport.LocalAddr(), heartbeat, &reply); err != nil || !reply.Success {
 		t.Fatalf("heartbeat: %v, %+v", err, reply)

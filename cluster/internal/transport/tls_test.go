@@ -30,9 +30,9 @@ func newCA(t *testing.T) (dir string, ca *authority.Authority) {
 		t.Fatal(err)
 	}
 	for _, m := range []authority.Member{
-		{Identity: certs.Identity{Role: certs.Node, Name: "n1"}, Hosts: []string{"127.0.0.1"}},
-		{Identity: certs.Identity{Role: certs.Node, Name: "n2"}, Hosts: []string{"n2.example.com"}},
-		{Identity: certs.Identity{Role: certs.Client, Name: "alice"}},
+		{Role: certs.Node, Name: "n1", Hosts: []string{"127.0.0.1"}},
+		{Role: certs.Node, Name: "n2", Hosts: []string{"n2.example.com"}},
+		{Role: certs.Client, Name: "alice"},
 	} {
 		if _, err := ca.Issue(m, time.Hour); err != nil {
 			t.Fatal(err)

@@ -24,7 +24,8 @@ func remove(name string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_DeleteNamespace{DeleteNamespace: &fsmpb.DeleteNamespace{Name: name}}}
 }
 
-func number(n uint64) *uint64 { return &n }
+//go:fix inline
+func number(n uint64) *uint64 { return new(n) }
 
 func submitIn(t *testing.T, ns, job, queue string) *fsmpb.Command {
 	c := fsmtest.Submit(job, fsmtest.OneStep(t, dag.Options{Queue: queue}), `1`)

@@ -33,7 +33,7 @@ func newLab(t *testing.T) *lab {
 }
 
 func (l *lab) run(r *txn.Result) {
-	for n := 0; n < 100; n++ {
+	for range 100 {
 		if len(r.Grants) == 0 {
 			l.Now += 1000
 			r = l.Apply()

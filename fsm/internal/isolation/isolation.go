@@ -140,7 +140,7 @@ func (h *Host) Accepts(s Suspect, now int64, empty bool) bool {
 // Precondition: Accepts.
 func (h *Host) Take(s Suspect, now int64, f record.Fence) {
 	if !h.Reserved {
-		*h = Host{Reserved: true, group: group{openAtMS: now + closedMS}}
+		*h = Host{Reserved: true, openAtMS: now + closedMS}
 	}
 	if !h.Isolating() && !(h.open && h.Running()) {
 		h.open = h.rounds >= closedRounds && now >= h.openAtMS

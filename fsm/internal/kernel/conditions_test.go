@@ -17,7 +17,7 @@ import (
 // completeTasks completes every granted task with the result [1,2]. It returns the steps that ran,
 // in order and without consecutive repeats.
 func completeTasks(h *fsmtest.Harness, r *txn.Result) (ran []string) {
-	for n := 0; n < 100; n++ {
+	for range 100 {
 		var next []txn.Grant
 		for _, g := range r.Grants {
 			if len(ran) == 0 || ran[len(ran)-1] != g.Step {

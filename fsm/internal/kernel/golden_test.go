@@ -26,7 +26,7 @@ func TestGolden_Records(t *testing.T) {
 		ID: id, Namespace: "ns", Graph: record.GraphHash(id), State: record.JobFailure, CreatedMS: 1, NotBefore: 2, FinishedMS: 3, RetainMS: 4, PurgeMS: 5,
 		Key: "k", Reason: "r", Left: 6, Failed: true, FailedAt: record.TaskRef{Job: id, Step: 1, Shard: 2},
 		Round: 7, Blobs: 8, DeadlineMS: 11, Logged: true, Bytes: 9, Opts: job.NoOptions,
-		Steps: []job.Step{{Task: job.Task{State: record.TaskRetry, Attempts: 1, Due: 9}, Waiting: 2}},
+		Steps: []job.Step{{State: record.TaskRetry, Attempts: 1, Due: 9, Waiting: 2}},
 	}
 	carrying := *j
 	carrying.InlineValues = job.InlineValues{Input: job.EncodeValue(job.Value{Inline: []byte(`1`)}),
@@ -78,12 +78,12 @@ func TestGolden_Records(t *testing.T) {
 	undone := &job.Compensation{By: id, State: job.CompensationStuck, Why: "w", Times: []job.CompensationCount{{Step: 3, Times: 300}}}
 	nested := *undone
 	nested.Marked, nested.Partial, nested.Reverted, nested.Count, nested.Waiter = true, true, true, 2, record.TaskRef{Job: id, Step: 4}
-	retried := []job.Step{{Task: job.Task{State: record.TaskBlocked}, Waiting: 2,
-		StepHistory: job.StepHistory{Marks: job.MarkTaken | job.MarkCompensated, Epoch: 3, DelayDue: 300}}}
+	retried := []job.Step{{State: record.TaskBlocked, Waiting: 2,
+		Marks: job.MarkTaken | job.MarkCompensated, Epoch: 3, DelayDue: 300}}
 	early := *g
 	early.EarlyEnd = job.EarlyEnd{Fatal: 3, Skipped: true}
 	family := job.Family{Retried: 300, Top: id}
-	past := []job.PastAttempt{{Step: 1, Shard: 300, Try: 2, Attempt: job.Attempt{Run: job.Run{Number: 2, Worker: "w"}, Fence: f, Why: job.EndTimeout}}}
+	past := []job.PastAttempt{{Step: 1, Shard: 300, Try: 2, Number: 2, Worker: "w", Fence: f, Why: job.EndTimeout}}
 	routed := &dispatch.Kind{ID: 1, Routes: []dispatch.Route{
 		{Queue: 2, Lane: 1, Turn: 3, SucceededOn: 4, SucceededMS: 5},
 	}}

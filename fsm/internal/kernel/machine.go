@@ -92,7 +92,7 @@ func Restore(fs vfs.FS, dir string, r io.Reader, o txn.Options, f features) (m *
 func newMachine(s *store.Store, o txn.Options, f features) (_ *Machine, err error) {
 	defer record.Catch(&err)
 	m := &Machine{
-		Env:   txn.Env{Store: s, Disk: job.Committed{Store: s.WriterReader()}, Opts: o, Values: job.NewValueCache(o.Scaled(job.ValueCacheBytes))},
+		Store: s, Disk: job.Committed{Store: s.WriterReader()}, Opts: o, Values: job.NewValueCache(o.Scaled(job.ValueCacheBytes)),
 		reads: job.Committed{Store: s.Reader()}, Readers: s.Readers, features: f, applying: newApplyLock(), wake: make(chan struct{}),
 	}
 	m.Hooks = f

@@ -54,7 +54,7 @@ func TestRace_GoesOnWithEnough(t *testing.T) {
 			h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 9, "t"))
 			r := h.Apply(fsmtest.Submit("a", race(t, c.o), `1`))
 			grants := map[string]txn.Grant{}
-			for _, name := range strings.Fields(c.reports) {
+			for name := range strings.FieldsSeq(c.reports) {
 				for _, g := range r.Grants {
 					grants[g.Step] = g
 				}
@@ -70,7 +70,7 @@ func TestRace_GoesOnWithEnough(t *testing.T) {
 			for _, s := range j.Steps {
 				byName[s.Name] = s.State.String()
 			}
-			for _, name := range strings.Fields("a1 a2 b1 b2 c1 c2") {
+			for name := range strings.FieldsSeq("a1 a2 b1 b2 c1 c2") {
 				got += " " + byName[name]
 			}
 			if got != c.states {

@@ -43,7 +43,7 @@ func StoreAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, a job.Attempt) {
 // RecordStepError stores an error that belongs to a step rather than to one of its attempts, such
 // as an invalid input or the job's timeout.
 func RecordStepError(t *txn.Tx, ref record.TaskRef, e *fsmpb.Error) {
-	a := job.Attempt{Run: job.Run{Began: t.Now, Ended: t.Now}, Fence: record.Fence{Index: t.Index}, Why: job.EndError, Err: e}
+	a := job.Attempt{Began: t.Now, Ended: t.Now, Fence: record.Fence{Index: t.Index}, Why: job.EndError, Err: e}
 	t.Set(record.KeyAttempt(ref, job.StepErrorNumber), a.Encode())
 }
 

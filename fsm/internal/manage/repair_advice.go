@@ -69,14 +69,15 @@ func adviseNoRetry(label string) string {
 
 // command returns the retry that corrects the target, with the operator's word on some steps.
 func (t repairTarget) command(noEffect []string) string {
-	text := "`fanfold job retry " + jobWords(t.job)
+	var text strings.Builder
+	text.WriteString("`fanfold job retry " + jobWords(t.job))
 	if t.step != "" {
-		text += " --step " + shellWord(t.step)
+		text.WriteString(" --step " + shellWord(t.step))
 	}
 	for _, label := range noEffect {
-		text += " --no-effect " + shellWord(label)
+		text.WriteString(" --no-effect " + shellWord(label))
 	}
-	return text + " -i INPUT`"
+	return text.String() + " -i INPUT`"
 }
 
 // adviseTarget completes a refusal with the input to correct instead.

@@ -53,7 +53,7 @@ func decodeNamespace(name string, b []byte) *namespace {
 	d := record.NewDecoder("namespace", b)
 	n := &namespace{
 		name: name, id: d.Uint(),
-		Quota:   Quota{Jobs: d.Uint(), Bytes: d.Uint(), Rate: d.Uint(), PeriodMS: d.Int(), Slots: d.Uint()},
+		Jobs: d.Uint(), Bytes: d.Uint(), Rate: d.Uint(), PeriodMS: d.Int(), Slots: d.Uint(),
 		arrival: d.Uint(),
 	}
 	n.stage, n.dueMS = stage(d.Byte()), d.Int()

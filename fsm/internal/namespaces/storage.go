@@ -56,7 +56,8 @@ var unowned = []byte{
 	// Reported with the record that refers to them.
 	record.TagChunk, record.TagBuffered,
 	// The cluster's own, or shared by namespaces. The first two are the machine record and graphs.
-	0x01, 0x12, record.TagConf, record.TagRefs, record.TagZone, record.TagToken, record.TagAuditEvent, record.TagNodes, record.TagRemovedNode, record.TagIncidents,
+	0x01, 0x12, record.TagConf, record.TagRefs, record.TagZone, record.TagToken,
+	record.TagAuditEvent, record.TagNodes, record.TagRemovedNode, record.TagIncidents,
 	// Settings, of which there is a limited number.
 	record.TagSession, record.TagQueue, record.TagKind, record.TagControl, record.TagLimit, record.TagNamespace, record.TagRedrive, record.TagBound,
 	record.TagAgenda,

@@ -53,7 +53,7 @@ func TestHistories(t *testing.T) {
 		if run(t, ops, meta.Version, s%16 == 0) == nil {
 			continue
 		}
-		for i := len(ops) - 1; i >= 0; i-- {
+		for i := range slices.Backward(ops) {
 			if fewer := slices.Delete(slices.Clone(ops), i, i+1); run(t, fewer, meta.Version, false) != nil {
 				ops = fewer
 			}

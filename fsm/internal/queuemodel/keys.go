@@ -156,10 +156,8 @@ func (c *Cluster) mergedInto(id string, k *uniqueKey) string {
 	if job := c.merged[id]; job != "" || k == nil {
 		return job
 	}
-	for _, merged := range k.merged {
-		if merged == id {
-			return k.holder.ID
-		}
+	if slices.Contains(k.merged, id) {
+		return k.holder.ID
 	}
 	return ""
 }

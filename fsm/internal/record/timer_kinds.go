@@ -56,7 +56,8 @@ const (
 func OfNoRecord(key []byte) bool {
 	return (key[0] == TagTimer || key[0] == TagWall || key[0] == TagHeld) &&
 		slices.Contains([]TimerKind{
-			TimerClockSetBack, TimerZones, TimerCompensation, TimerChildJobs, TimerPinChildren, TimerRetentionExemption, TimerKeyTurn, TimerRecount, TimerOfferFunctions,
+			TimerClockSetBack, TimerZones, TimerCompensation, TimerChildJobs, TimerPinChildren,
+			TimerRetentionExemption, TimerKeyTurn, TimerRecount, TimerOfferFunctions,
 			TimerIndexStuck,
 		}, TimerKind(key[9]))
 }

@@ -99,7 +99,7 @@ type Snapshot struct {
 // or a commit has failed, it returns that error and a snapshot whose every read fails with it.
 func (s *Store) Snapshot() (Snapshot, error) {
 	if err := s.Readers.Enter(); err != nil {
-		return Snapshot{Reader: Reader{readers: s.Readers}}, err
+		return Snapshot{readers: s.Readers}, err
 	}
 	version := s.rare.clock.Load() // before the wait, so that the snapshot has every commit up to it
 	if err := s.AwaitCommit(); err != nil {

@@ -13,7 +13,7 @@ func TestGolden_Records(t *testing.T) {
 	path := segment{run: 1, step: 2, functionRun: 3, shard: 300, epoch: 5}.path()
 	batch := &event{
 		timeMS: 1, previous: 2, name: "s", values: []byte("[1]"),
-		origin: origin{path: path, fence: fence, entry: 3, saves: 4, subStep: "o", owner: 5},
+		path: path, fence: fence, entry: 3, saves: 4, subStep: "o", owner: 5,
 	}
 	withdrawal := &event{timeMS: 1, name: "s", withdrawn: []uint64{2, 300}}
 	h := job.StreamHeader{Expired: 1, Last: 2, ExpiredMS: 3, EarlierRuns: 4, RunBytes: 5, Bytes: 6}

@@ -27,7 +27,7 @@ func resolveDefaults(t *txn.Tx, namespace string, hash record.GraphHash, g *dag.
 	if !d.Any() {
 		return nil
 	}
-	key := txn.DefaultsKey{PlanKey: job.PlanKey{Graph: hash, Namespace: namespace}, Unset: strings.Join(opts.NoDefaults, " ")}
+	key := txn.DefaultsKey{Graph: hash, Namespace: namespace, Unset: strings.Join(opts.NoDefaults, " ")}
 	r := m.LastDefaults
 	if r == nil || r.Key != key {
 		r = m.Defaults.Get(key)

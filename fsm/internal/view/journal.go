@@ -95,7 +95,7 @@ func (v View) Journal(id record.JobID, q JournalQuery) (page *JournalView, err e
 const maxCaseNames = 10
 
 func (v View) journalEntry(ref record.TaskRef, n uint64) JournalEntryView {
-	e := JournalEntryView{NumberedEntry: job.NumberedEntry{Number: n, Entry: job.ReadEntry(v.Disk, ref, n)}}
+	e := JournalEntryView{Number: n, Entry: job.ReadEntry(v.Disk, ref, n)}
 	e.DelayMS = max(e.DueMS-e.StartedMS, 0)
 	e.StartedMS, e.FinishedMS, e.DueMS = v.State.Shown(e.StartedMS), v.State.Shown(e.FinishedMS), v.State.Shown(e.DueMS)
 	for _, c := range e.Cases[:min(len(e.Cases), maxCaseNames)] {

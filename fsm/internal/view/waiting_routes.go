@@ -8,7 +8,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
@@ -262,7 +261,7 @@ func (v View) waitingRoute(
 // addLane keeps the first task of a lane if it is the route's oldest of its sort.
 func (v View) addLane(r *WaitingRoute, q *dispatch.Queue, t WaitingTask) {
 	oldest := &r.Free
-	t.Lane = TaskLane{Route: meter.Route{Namespace: q.Namespace, Queue: q.Name, Task: r.Task}, Partition: t.Partition}
+	t.Lane = TaskLane{Namespace: q.Namespace, Queue: q.Name, Task: r.Task, Partition: t.Partition}
 	if held := v.Machine.ThrottleOf(t.Lane.Route, t.Partition); held.Held {
 		r.throttled = append(r.throttled, t.Lane.under(held))
 		oldest, t.Limit = &r.Throttled, throttleText(held, r.Task, t.Partition)

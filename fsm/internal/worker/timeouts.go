@@ -93,7 +93,7 @@ func expireRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
 	tk.SetState(ref, record.TaskStarted) // only a running task can die
 	lease.CountGroupLease(t, j, ref)
 	e := &fsmpb.Error{Type: "fanfold.Timeout", Message: "the retry deadline passed while the task waited in its queue"}
-	lease.StoreAttempt(t, ref, tk, job.Attempt{Run: job.Run{Began: t.Now, Ended: t.Now}, Fence: record.Fence{Index: t.Index}, Why: job.EndError, Err: e})
+	lease.StoreAttempt(t, ref, tk, job.Attempt{Began: t.Now, Ended: t.Now, Fence: record.Fence{Index: t.Index}, Why: job.EndError, Err: e})
 	uncertain.Stopped(t, j, ref, tk)
 	markDead(t, j, ref, tk, e)
 	return true

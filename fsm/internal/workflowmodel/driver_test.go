@@ -328,10 +328,9 @@ func (d *driver) lease(g txn.Grant) *lease {
 	j := d.byID[g.Task.Job]
 	input, _, err := d.GrantInput(&g, 1<<20)
 	check(err)
-	l := &lease{grant: g, job: j, step: j.step(g.Step), Grant: workflowmodel.Grant{
+	l := &lease{grant: g, job: j, step: j.step(g.Step),
 		Lease: len(d.leases), Job: j.name, Step: g.Step, Shard: g.Task.Shard, Task: g.Kind, Queue: g.Queue,
-		Input: parse(input), Saved: g.Saved, Key: fmt.Sprintf("%s/%s/%d", g.Task.Job, g.Step, g.Task.Shard),
-	}}
+		Input: parse(input), Saved: g.Saved, Key: fmt.Sprintf("%s/%s/%d", g.Task.Job, g.Step, g.Task.Shard)}
 	if g.Undone > 0 { // as sdk.Key has it
 		l.Key += fmt.Sprint("/", g.Undone)
 	}

@@ -16,7 +16,7 @@ func TestAwaitWorker_HintsOnceAndKeepsWaiting(t *testing.T) {
 	for startup, want := range map[time.Duration]int{9 * time.Second: 0, 11 * time.Second: 1, time.Minute: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			var notes strings.Builder
-			r := &run{Config: Config{Note: func(format string, args ...any) { fmt.Fprintf(&notes, format, args...) }}}
+			r := &run{Note: func(format string, args ...any) { fmt.Fprintf(&notes, format, args...) }}
 			began := time.Now()
 			err := r.awaitWorker(t.Context(), &command{name: "w1"}, func() bool { return time.Since(began) > startup })
 			if err != nil || strings.Count(notes.String(), "Config.Connect") != want {

@@ -50,7 +50,7 @@ func (c *counter) addCut(a *attempt, kind diagnosis.Kind) {
 	if kind == diagnosis.Move { // ran sees whether the job has moved
 		return
 	}
-	a.cut = &cut{Event: diagnosis.Event{Job: a.Task.Job, Kind: kind, Task: a.Kind}, order: a.order}
+	a.cut = &cut{Job: a.Task.Job, Kind: kind, Task: a.Kind, order: a.order}
 	a.cut.at = c.entry.AppendedAt
 	hit := func(k Kill) bool { return k.Fence == a.Fence && k.Sequence == a.sequence }
 	a.cut.aimed = kind == diagnosis.Kill && slices.ContainsFunc(c.aimed.Kills, hit)

@@ -85,9 +85,8 @@ func BuildWith(ctx context.Context, path, tags string, flags ...string) error {
 
 // Probe returns an error if binary lacks fault injection.
 func Probe(ctx context.Context, binary string) error {
-	var exited *exec.ExitError
 	err := exec.CommandContext(ctx, binary, ProbeCommand).Run()
-	if errors.As(err, &exited) {
+	if _, ok := errors.AsType[*exec.ExitError](err); ok {
 		return fmt.Errorf("%s was built without fault injection: build it with go build -tags chaos -o %s ./jepsen-lite", binary, binary)
 	}
 	return err

@@ -93,8 +93,7 @@ func handOver(ctx context.Context, s *testcluster.Site, to *testcluster.Node) (s
 		return "", err
 	}
 	if _, err = api.TransferLeadership(ctx, &apiv1.TransferLeadershipRequest{To: to.ID}); err != nil {
-		var answered *connect.Error
-		if errors.As(err, &answered) {
+		if _, ok := errors.AsType[*connect.Error](err); ok {
 			return ", which did not become the leader", nil
 		}
 		return "", err

@@ -33,7 +33,10 @@ func leaderOrAny(ctx context.Context, s *testcluster.Site, r *rand.Rand) (*testc
 // ordered returns a strike that sends the fault orders that choose returns, and clears them on
 // healing. It reports as its effect how much the counter that count selects has grown meanwhile,
 // summed over the nodes.
-func ordered(choose func(context.Context, *testcluster.Site, *rand.Rand) (map[*testcluster.Node]faultclient.Order, error), count func(faultclient.Effects) int64, what string) strike {
+func ordered(
+	choose func(context.Context, *testcluster.Site, *rand.Rand) (map[*testcluster.Node]faultclient.Order, error),
+	count func(faultclient.Effects) int64, what string,
+) strike {
 	return func(ctx context.Context, s *testcluster.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 		orders, err := choose(ctx, s, r)
 		if err != nil {
@@ -94,7 +97,10 @@ func giveFatal(ctx context.Context, n *testcluster.Node, o faultclient.Order) er
 
 // healFatal returns the heal function for disk faults that make nodes exit. It checks that each
 // exit code names the failed store. The function again restarts a node that has exited.
-func healFatal(s *testcluster.Site, orders map[*testcluster.Node]faultclient.Order, again func(context.Context, *testcluster.Node) error) func(ctx context.Context) (string, error) {
+func healFatal(
+	s *testcluster.Site, orders map[*testcluster.Node]faultclient.Order,
+	again func(context.Context, *testcluster.Node) error,
+) func(ctx context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		var seen []string
 		deadline, cancel := context.WithTimeout(ctx, exitTimeout) // shared by all nodes

@@ -21,7 +21,7 @@ func TestPrintVerdict_TheFailureOfAnApplicationFitsOnAScreen(t *testing.T) {
 	for i := range 100 {
 		failed.Violate(fmt.Sprint("job ", i))
 		x.Named = append(x.Named, diagnosis.History{
-			Job: diagnosis.Job{ID: fsm.JobID{byte(i)}}, Mention: "order 5", Line: important, Sentences: []string{"a", "b"},
+			ID: fsm.JobID{byte(i)}, Mention: "order 5", Line: important, Sentences: []string{"a", "b"},
 		})
 	}
 	var out strings.Builder

@@ -89,7 +89,8 @@ func (c *canvas) latency(ops []history.Op, kind string, width time.Duration) tem
 			labels[v] = seconds(time.Duration(v * float64(time.Second)))
 		}
 	}
-	b := marks(y, labels)
+	var b strings.Builder
+	b.WriteString(marks(y, labels))
 	for i, l := range []struct {
 		label string
 		of    func(timeline.Rate) time.Duration
@@ -107,9 +108,9 @@ func (c *canvas) latency(ops []history.Op, kind string, width time.Duration) tem
 			values = append(values, v)
 		}
 		class := fmt.Sprintf("line k%d", i)
-		b += c.line(class, l.label, values, width, y) + legend(class, l.label, i)
+		b.WriteString(c.line(class, l.label, values, width, y) + legend(class, l.label, i))
 	}
-	return c.frame("Latency of "+kind, height, b)
+	return c.frame("Latency of "+kind, height, b.String())
 }
 
 func short(s string) string {

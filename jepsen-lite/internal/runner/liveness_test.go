@@ -64,7 +64,7 @@ func TestChooseMode_LivenessNeedsAFaultThatLeavesAMajority(t *testing.T) {
 		nem  []string
 		ok   bool
 	}{{Safety, nil, true}, {Liveness, []string{"kill-leader"}, true}, {Liveness, []string{"kill-all"}, false}, {Liveness, nil, false}, {"luck", nil, false}} {
-		r := &trial{Config: Config{Mode: c.mode}, nemeses: find(t, c.nem)}
+		r := &trial{Mode: c.mode, nemeses: find(t, c.nem)}
 		if err := r.chooseMode(); (err == nil) != c.ok {
 			t.Errorf("%s with %v: %v", c.mode, c.nem, err)
 		}

@@ -279,8 +279,7 @@ func (t *trial) prove(nem nemesis.Nemesis, err error) error {
 		t.evidence.Settled = append(t.evidence.Settled, evidence.Verdict{ID: nem.Proves.ID, Rule: nem.Proves.Text})
 	}
 	t.evidence.Settled[i].Count++
-	var broken *nemesis.Broken
-	if errors.As(err, &broken) {
+	if broken, ok := errors.AsType[*nemesis.Broken](err); ok {
 		t.Note("VIOLATED: %v", err)
 		t.evidence.Settled[i].Violate(broken.What)
 		return nil

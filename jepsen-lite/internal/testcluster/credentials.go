@@ -50,7 +50,7 @@ func (s *Site) newSecrets() (*secrets, error) {
 		return nil, err
 	}
 	x := &secrets{dir: dir, ca: ca, admin: newToken(sdk.RoleAdmin), work: newToken(sdk.RoleWork)}
-	_, err = ca.Issue(authority.Member{Identity: certs.Identity{Role: certs.Client, Name: runner}}, certificateValidity)
+	_, err = ca.Issue(authority.Member{Role: certs.Client, Name: runner}, certificateValidity)
 	for _, n := range s.Nodes {
 		err = errors.Join(err, x.issue(n.ID))
 	}
@@ -62,7 +62,7 @@ func (x *secrets) issue(node string) error {
 	if x == nil {
 		return nil
 	}
-	_, err := x.ca.Issue(authority.Member{Identity: certs.Identity{Role: certs.Node, Name: node}, Hosts: []string{"127.0.0.1"}}, certificateValidity)
+	_, err := x.ca.Issue(authority.Member{Role: certs.Node, Name: node, Hosts: []string{"127.0.0.1"}}, certificateValidity)
 	return err
 }
 

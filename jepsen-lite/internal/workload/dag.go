@@ -84,8 +84,7 @@ func runGraph(ctx context.Context, l *Load, client, key string, r *rand.Rand) {
 func awaitGraph(ctx context.Context, l *Load, client string, job *sdk.Job[uint64]) (string, error) {
 	return l.Do(client, "await", job.ID(), "", func() (string, error) {
 		out, err := job.Await(ctx)
-		var failed *sdk.JobError
-		if errors.As(err, &failed) {
+		if failed, ok := errors.AsType[*sdk.JobError](err); ok {
 			return strings.TrimSpace(string(failed.State) + " " + failed.Step), nil
 		}
 		return strconv.FormatUint(out, 10), err

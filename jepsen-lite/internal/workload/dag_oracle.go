@@ -32,7 +32,7 @@ type number struct {
 }
 
 func (s sketch) expect() expected {
-	o := &oracle{seed: s.seed, expected: expected{failures: map[string]map[uint64]int{}}}
+	o := &oracle{seed: s.seed, failures: map[string]map[uint64]int{}}
 	values := []number{{value: firstValue(s.seed)}}
 	for i, l := range s.lines[1:] {
 		values = append(values, o.line(i+1, l, values))

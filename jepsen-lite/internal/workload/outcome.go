@@ -42,8 +42,7 @@ var certain = map[string]bool{
 
 // codeOf returns the stable code of an error from a node or from the SDK's validation, or "".
 func codeOf(err error) string {
-	var api *sdk.APIError
-	if errors.As(err, &api) {
+	if api, ok := errors.AsType[*sdk.APIError](err); ok {
 		return api.Code
 	}
 	if errors.Is(err, sdk.ErrInvalid) {

@@ -153,18 +153,19 @@ func judgeFollowers(ops []history.Op, logs map[string][]logLine) []evidence.Verd
 // statusText formats the parts of a status that can be derived from the log: the job's state, and
 // for each step SUCCESS, STARTED with its fencing token, or "-".
 func statusText(j *apiv1.JobStatus) string {
-	text := j.GetState()
+	var text strings.Builder
+	text.WriteString(j.GetState())
 	for _, s := range j.GetSteps() {
 		switch s.GetState() {
 		case "SUCCESS":
-			text += " SUCCESS"
+			text.WriteString(" SUCCESS")
 		case "STARTED":
-			text += fmt.Sprintf(" STARTED(%d.%d)", s.GetFence().GetIndex(), s.GetFence().GetPos())
+			fmt.Fprintf(&text, " STARTED(%d.%d)", s.GetFence().GetIndex(), s.GetFence().GetPos())
 		default:
-			text += " -"
+			text.WriteString(" -")
 		}
 	}
-	return text
+	return text.String()
 }
 
 // judgeWatchers checks every status that a watcher received against the log at its index.

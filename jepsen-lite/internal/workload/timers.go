@@ -85,53 +85,43 @@ var schedules = []struct {
 	from   time.Duration // start, relative to the load's start; 0 for none
 	to     time.Duration // end, relative to the load's start
 }{
-	{Schedule: sdk.Schedule{Name: "every", Every: time.Second, Overlap: sdk.OverlapAllow, Missed: sdk.MissedFireAll, MissedMax: 50}, mostMS: 200},
-	{Schedule: sdk.Schedule{Name: "once", Every: time.Second, Overlap: sdk.OverlapAllow}, mostMS: 200},
-	{Schedule: sdk.Schedule{Name: "skip", Every: time.Second, Overlap: sdk.OverlapSkip}, mostMS: 1500},
-	{Schedule: sdk.Schedule{Name: "one", Every: time.Second, Overlap: sdk.OverlapQueueOne, Missed: sdk.MissedFireAll, MissedMax: 5}, mostMS: 1500},
-	{Schedule: sdk.Schedule{Name: "old", Every: time.Second, Overlap: sdk.OverlapCancelOld, Missed: sdk.MissedFireAll, MissedMax: 5}, mostMS: 2500},
+	{Name: "every", Every: time.Second, Overlap: sdk.OverlapAllow, Missed: sdk.MissedFireAll, MissedMax: 50, mostMS: 200},
+	{Name: "once", Every: time.Second, Overlap: sdk.OverlapAllow, mostMS: 200},
+	{Name: "skip", Every: time.Second, Overlap: sdk.OverlapSkip, mostMS: 1500},
+	{Name: "one", Every: time.Second, Overlap: sdk.OverlapQueueOne, Missed: sdk.MissedFireAll, MissedMax: 5, mostMS: 1500},
+	{Name: "old", Every: time.Second, Overlap: sdk.OverlapCancelOld, Missed: sdk.MissedFireAll, MissedMax: 5, mostMS: 2500},
 	{
-		Schedule: sdk.Schedule{
-			Name: "cron", Cron: "* * * * * *", Overlap: sdk.OverlapAllow, Missed: sdk.MissedSkip,
-			MaxLateness: 1500 * time.Millisecond,
-		},
+		Name: "cron", Cron: "* * * * * *", Overlap: sdk.OverlapAllow, Missed: sdk.MissedSkip,
+		MaxLateness: 1500 * time.Millisecond,
+		mostMS:      200,
+	},
+	{Name: pausedSchedule, Every: 2 * time.Second, Overlap: sdk.OverlapAllow, Missed: sdk.MissedFireAll, MissedMax: 20, mostMS: 200},
+	{
+		Name: "jitter", Every: time.Second, Jitter: 600 * time.Millisecond, Overlap: sdk.OverlapAllow,
+		Missed: sdk.MissedFireAll, MissedMax: 50,
 		mostMS: 200,
 	},
-	{Schedule: sdk.Schedule{Name: pausedSchedule, Every: 2 * time.Second, Overlap: sdk.OverlapAllow, Missed: sdk.MissedFireAll, MissedMax: 20}, mostMS: 200},
+	{Name: "jitter-old", Every: time.Second, Jitter: time.Hour, Overlap: sdk.OverlapCancelOld, mostMS: 1500},
 	{
-		Schedule: sdk.Schedule{
-			Name: "jitter", Every: time.Second, Jitter: 600 * time.Millisecond, Overlap: sdk.OverlapAllow,
-			Missed: sdk.MissedFireAll, MissedMax: 50,
-		},
-		mostMS: 200,
-	},
-	{Schedule: sdk.Schedule{Name: "jitter-old", Every: time.Second, Jitter: time.Hour, Overlap: sdk.OverlapCancelOld}, mostMS: 1500},
-	{
-		Schedule: sdk.Schedule{
-			Name: "jitter-cron", Cron: "*/2 * * * * *", Jitter: 1900 * time.Millisecond, Overlap: sdk.OverlapQueueOne,
-			Missed: sdk.MissedSkip, MaxLateness: time.Second,
-		},
+		Name: "jitter-cron", Cron: "*/2 * * * * *", Jitter: 1900 * time.Millisecond, Overlap: sdk.OverlapQueueOne,
+		Missed: sdk.MissedSkip, MaxLateness: time.Second,
 		mostMS: 2500,
 	},
 	{
-		Schedule: sdk.Schedule{
-			Name: "zone", Cron: "1-59/3 * * * * *", Zone: "Europe/Berlin", Overlap: sdk.OverlapSkip,
-			Missed: sdk.MissedFireAll, MissedMax: 3,
-		},
+		Name: "zone", Cron: "1-59/3 * * * * *", Zone: "Europe/Berlin", Overlap: sdk.OverlapSkip,
+		Missed: sdk.MissedFireAll, MissedMax: 3,
 		mostMS: 2500,
 	},
 	{
-		Schedule: sdk.Schedule{Name: "bounded", Every: time.Second, Overlap: sdk.OverlapQueueOne, Missed: sdk.MissedFireAll, MissedMax: 5},
-		mostMS:   1500, from: 2500 * time.Millisecond, to: 8 * time.Second,
+		Name: "bounded", Every: time.Second, Overlap: sdk.OverlapQueueOne, Missed: sdk.MissedFireAll, MissedMax: 5,
+		mostMS: 1500, from: 2500 * time.Millisecond, to: 8 * time.Second,
 	},
 	{
-		Schedule: sdk.Schedule{
-			Name: "jitter-bounded", Every: time.Second, Jitter: 900 * time.Millisecond, Overlap: sdk.OverlapAllow,
-			Missed: sdk.MissedFireAll, MissedMax: 20,
-		},
+		Name: "jitter-bounded", Every: time.Second, Jitter: 900 * time.Millisecond, Overlap: sdk.OverlapAllow,
+		Missed: sdk.MissedFireAll, MissedMax: 20,
 		mostMS: 200, from: time.Second, to: 10 * time.Second,
 	},
-	{Schedule: sdk.Schedule{Name: movedSchedule, Every: time.Second, Overlap: sdk.OverlapAllow, Missed: sdk.MissedFireAll, MissedMax: 20}, mostMS: 200},
+	{Name: movedSchedule, Every: time.Second, Overlap: sdk.OverlapAllow, Missed: sdk.MissedFireAll, MissedMax: 20, mostMS: 200},
 }
 
 func runTimers(ctx context.Context, l *Load) error {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // Form says from what a file has filled a field. Two files disagree if their forms differ. A form
@@ -119,11 +120,12 @@ func examples(readings []Reading, field string) (filled []Reading, lacking strin
 func mixedNotice(record, field string, files []Reading) string {
 	// Plain comes last, since it has no name.
 	slices.SortFunc(files, func(a, b Reading) int { return cmp.Compare(b.form(field), a.form(field)) })
-	text := fmt.Sprintf("%s: the values of %s depend on its column's type", record, field)
+	var text strings.Builder
+	fmt.Fprintf(&text, "%s: the values of %s depend on its column's type", record, field)
 	separator := ", which is"
 	for _, r := range files {
-		text += fmt.Sprintf("%s %s in %s", separator, cmp.Or(r.form(field), "another"), r.File)
+		fmt.Fprintf(&text, "%s %s in %s", separator, cmp.Or(r.form(field), "another"), r.File)
 		separator = ", and"
 	}
-	return Mixed.Label(field, text+": write the files with one type, or change the field's type or tag")
+	return Mixed.Label(field, text.String()+": write the files with one type, or change the field's type or tag")
 }

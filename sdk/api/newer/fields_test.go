@@ -31,7 +31,7 @@ func undeclared(t *testing.T, table []Row) (missing, unused []string) {
 		}
 		for line := range strings.Lines(string(content)) {
 			message, fields, _ := strings.Cut(line, " ")
-			for _, field := range strings.Fields(fields) {
+			for field := range strings.FieldsSeq(fields) {
 				known[message+"."+field] = true
 			}
 		}

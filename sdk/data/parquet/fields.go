@@ -28,8 +28,7 @@ func tagOf(f format.Field) tag {
 // overrides the JSON tag.
 func fieldsOf(t reflect.Type) []format.Field {
 	fields := format.Fields(t)
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		if f.IsExported() && structfield.IsSkipped(f) && f.Tag.Get("parquet") != "" {
 			fields = append(fields, format.Field{Name: f.Name, Index: f.Index, Type: f.Type, Tag: f.Tag})
 		}

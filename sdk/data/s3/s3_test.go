@@ -164,7 +164,7 @@ func TestTable_IsRemovedInOneBatchWithoutTheUsersObjects(t *testing.T) {
 	for n := range 100 {
 		f.objects[fmt.Sprintf("%spart-%03d-b00000", dir, n)] = nil
 	}
-	table := data.Table[string, int]{Stored: data.Stored{Store: "s3://bucket", Dir: dir}}
+	table := data.Table[string, int]{Store: "s3://bucket", Dir: dir}
 	must(t, table.Remove(t.Context()))
 	if _, kept := f.objects[dir+"notes.txt"]; !kept || len(f.objects) != 1 {
 		t.Errorf("%d objects are left; the user's is among them: %v", len(f.objects), kept)

@@ -216,8 +216,8 @@ func findAny(t reflect.Type, seen map[reflect.Type]bool) bool {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		return findAny(t.Elem(), seen)
 	case reflect.Struct:
-		for i := range t.NumField() {
-			if findAny(t.Field(i).Type, seen) {
+		for field := range t.Fields() {
+			if findAny(field.Type, seen) {
 				return true
 			}
 		}

@@ -67,8 +67,7 @@ func check(t reflect.Type, path string, seen map[reflect.Type]bool) error {
 }
 
 func checkFields(t reflect.Type, path string, seen map[reflect.Type]bool) error {
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		var err error
 		switch inner := embedded(f); {
 		case structfield.IsSkipped(f):
@@ -98,8 +97,7 @@ func countFields(t reflect.Type, seen map[reflect.Type]bool) (exported, hidden i
 		return 0, 0
 	}
 	seen[t] = true
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		switch inner := embedded(f); {
 		case structfield.IsSkipped(f), f.Name == "_":
 		case inner != nil:

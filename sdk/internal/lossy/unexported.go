@@ -24,8 +24,8 @@ func Unexported(t reflect.Type) (fields []string) {
 		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 			visit(t.Elem())
 		case reflect.Struct:
-			for i := range t.NumField() {
-				switch f := t.Field(i); {
+			for f := range t.Fields() {
+				switch {
 				case structfield.IsSkipped(f) || f.Name == "_":
 				case f.IsExported() || embedded(f) != nil:
 					visit(f.Type)

@@ -42,8 +42,8 @@ func fill(r *rand.Rand, v reflect.Value) {
 		v.Set(reflect.New(v.Type().Elem()))
 		fill(r, v.Elem())
 	default:
-		for i := range v.NumField() {
-			fill(r, v.Field(i))
+		for _, field := range v.Fields() {
+			fill(r, field)
 		}
 	}
 }
@@ -88,7 +88,7 @@ func TestWalk_ListsEveryFieldWithItsStatus(t *testing.T) {
 		A     int
 		E     int `json:"-"`
 	}
-	v := Outer{inner: &inner{A: 1, B: 2, c: 3}, named: named{D: 4}, A: 5}
+	v := Outer{inner: &inner{A: 1, B: 2, c: 3}, D: 4, A: 5}
 	var got []Status
 	for _, f := range JSON.Walk(reflect.TypeOf(v)) {
 		got = append(got, f.Status)

@@ -284,7 +284,6 @@ func truncated(name string) string {
 // if it should retry.
 func (rc *receiver) reject(err error) *reply {
 	var large *http.MaxBytesError
-	var refusal *fsm.Refusal
 	status, after := http.StatusServiceUnavailable, time.Second
 	info := &apiv1.ErrorInfo{}
 	switch {
@@ -306,7 +305,7 @@ func (rc *receiver) reject(err error) *reply {
 			after = time.Duration(info.GetRetryAfterMs()) * time.Millisecond
 		}
 	}
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*fsm.Refusal](err); ok {
 		switch refusal.Code {
 		case fsm.CodeNotFound:
 			status = http.StatusNotFound

@@ -57,7 +57,10 @@ type Picture struct {
 func Look(ctx context.Context, api statusview.TaskAPI, job, namespace string, number int, step *apiv1.StepStatus, before *Picture) (*Picture, error) {
 	p := &Picture{Total: step.GetTotal()}
 	var groups grouping
-	q := &apiv1.ListTasksRequest{Id: job, Namespace: namespace, Step: step.GetName(), PageSize: statusview.TaskPageSize, Consistency: apiv1.Consistency_CONSISTENCY_STALE}
+	q := &apiv1.ListTasksRequest{
+		Id: job, Namespace: namespace, Step: step.GetName(),
+		PageSize: statusview.TaskPageSize, Consistency: apiv1.Consistency_CONSISTENCY_STALE,
+	}
 	if before != nil && before.first > 0 {
 		p.first = before.first
 		q.PageToken = fmt.Sprintf("%d.%d", number, p.first-1)

@@ -71,7 +71,10 @@ func (c *Clock) Look(ctx context.Context, api statusview.TaskAPI, job, namespace
 	if time.Since(c.last) < readInterval || c.final {
 		return c.times(), nil
 	}
-	q := &apiv1.ListAttemptsRequest{Id: job, Namespace: namespace, Step: step, PageSize: statusview.TaskPageSize, Consistency: apiv1.Consistency_CONSISTENCY_STALE}
+	q := &apiv1.ListAttemptsRequest{
+		Id: job, Namespace: namespace, Step: step,
+		PageSize: statusview.TaskPageSize, Consistency: apiv1.Consistency_CONSISTENCY_STALE,
+	}
 	for end := time.Now().Add(readTime); time.Now().Before(end); {
 		if c.token == "" {
 			c.current, c.ended = sums{}, ended

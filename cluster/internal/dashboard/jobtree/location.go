@@ -50,16 +50,17 @@ func (l Location) String() string {
 	if l.Of == l.Job {
 		l.Of = ""
 	}
-	address := "job?id=" + url.QueryEscape(l.Job)
+	var address strings.Builder
+	address.WriteString("job?id=" + url.QueryEscape(l.Job))
 	for _, p := range [...][2]string{
 		{"namespace", l.Namespace}, {"view", l.View}, {"only", l.Only}, {"of", l.Of}, {"step", l.Step}, {"shard", l.Shard},
 		{"open", open}, {"flow", flow},
 	} {
 		if p[1] != "" {
-			address += "&" + p[0] + "=" + url.QueryEscape(p[1])
+			address.WriteString("&" + p[0] + "=" + url.QueryEscape(p[1]))
 		}
 	}
-	return address
+	return address.String()
 }
 
 // In returns the location of another view of the same selection.

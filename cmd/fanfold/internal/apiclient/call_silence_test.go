@@ -40,7 +40,7 @@ func TestCall_ASlowCallLeavesOnlyASilentNode(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				_, handler := apiv1connect.NewFanfoldHandler(&addingNode{node: node{address: address}, delay: delay})
+				_, handler := apiv1connect.NewFanfoldHandler(&addingNode{address: address, delay: delay})
 				go http.Serve(listener, handler)
 			}
 			c := New([]string{"slow:1", "quick:1"})

@@ -86,8 +86,7 @@ func (c *Client) explain(ctx context.Context, err error) error {
 		return exit.With(exit.Denied, "give --secret-file the file that the nodes have",
 			fmt.Errorf("the node at %s has another secret", strings.Join(c.addresses, " or ")))
 	}
-	var unknownCA x509.UnknownAuthorityError
-	if errors.As(err, &unknownCA) {
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return exit.With(exit.Denied, "set --tls or FANFOLD_TLS to a directory that contains the cluster's CA",
 			fmt.Errorf("%s: %s", strings.Join(c.addresses, ", "), failed.Message()))
 	}

@@ -51,7 +51,7 @@ func TestStatus_PrefersTheBestInformedOfTheGivenAddresses(t *testing.T) {
 		"empty leader":        "leader",
 	} {
 		var list []string
-		for _, id := range strings.Fields(given) {
+		for id := range strings.FieldsSeq(given) {
 			list = append(list, addresses[id])
 		}
 		client := New(list)

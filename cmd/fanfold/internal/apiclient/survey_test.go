@@ -15,7 +15,7 @@ func TestForeign_AWrongClockIsNotAnotherCluster(t *testing.T) {
 		"the certificate of node a is not valid before 2030-01-03T00:00:00Z: check the clocks": false,
 	} {
 		rejection := connect.NewError(connect.CodeUnauthenticated, errors.New(message))
-		why := Survey{Cluster: "1"}.Foreign(MemberProbe{Probe: Probe{Err: rejection}})
+		why := Survey{Cluster: "1"}.Foreign(MemberProbe{Err: rejection})
 		if (why != "") != wantForeign {
 			t.Errorf("%s: got %q, want another cluster: %t", message, why, wantForeign)
 		}

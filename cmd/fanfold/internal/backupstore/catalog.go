@@ -119,7 +119,7 @@ func (repo *Repository) describe(ctx context.Context, name string) Backup {
 	}
 	if b.err != nil {
 		at, _ := parseDated(name)
-		return Backup{Name: name, Header: backup.Header{Taken: at}, err: b.err}
+		return Backup{Name: name, Taken: at, err: b.err}
 	}
 	return b
 }

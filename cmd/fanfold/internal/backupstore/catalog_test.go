@@ -87,7 +87,7 @@ func (s *shelf) encode(kind backup.Kind, h backup.Header) string {
 }
 
 func (s *shelf) plant(p planted) Backup {
-	b := Backup{Name: nameAt(p.hour), Header: backup.Header{Cluster: production, Taken: hour(p.hour), Index: p.index}}
+	b := Backup{Name: nameAt(p.hour), Cluster: production, Taken: hour(p.hour), Index: p.index}
 	if p.name != "" {
 		b.Name = p.name
 	}

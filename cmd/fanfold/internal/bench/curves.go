@@ -238,11 +238,12 @@ func (r *curveRun) add(p Point) {
 	if p.Step {
 		return
 	}
-	what := p.Missing + p.Error
+	var what strings.Builder
+	what.WriteString(p.Missing + p.Error)
 	for _, key := range slices.Sorted(maps.Keys(p.Values)) {
-		what += fmt.Sprintf("  %s %s", key, plot.SI(p.Values[key]))
+		fmt.Fprintf(&what, "  %s %s", key, plot.SI(p.Values[key]))
 	}
-	r.config.Note("%s at %s: %s", strings.TrimSpace(r.name+" "+p.Series), r.format(p.X), strings.TrimSpace(what))
+	r.config.Note("%s at %s: %s", strings.TrimSpace(r.name+" "+p.Series), r.format(p.X), strings.TrimSpace(what.String()))
 }
 
 // points measures each size in turn. If a point fails on a shared cluster, the larger sizes are

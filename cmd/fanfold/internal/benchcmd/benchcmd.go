@@ -39,8 +39,7 @@ func chaosCmd() *cobra.Command {
 		}
 		sub.RunE = func(cmd *cobra.Command, args []string) error {
 			err := run(cmd, args)
-			var coded *chaos.Error
-			if errors.As(err, &coded) {
+			if coded, ok := errors.AsType[*chaos.Error](err); ok {
 				return exit.With(exit.Code(coded.Code), "", err)
 			}
 			return err

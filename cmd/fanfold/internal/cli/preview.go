@@ -90,7 +90,7 @@ func (p *Preview) SetEffects(found *statusview.Preview) {
 		c := e.GetCount()
 		p.effects = append(p.effects, effectRow{
 			Kind: e.GetKind(), IfParentFails: e.GetIfParentFails(),
-			previewRow: previewRow{Workflow: c.GetWorkflow(), Jobs: c.GetJobs(), Example: c.GetExample()},
+			Workflow: c.GetWorkflow(), Jobs: c.GetJobs(), Example: c.GetExample(),
 		})
 	}
 }

@@ -172,9 +172,8 @@ func checkProbe(p apiclient.Probe) Finding {
 	if info := wire.ErrorInfo(p.Err); info != nil {
 		return Finding{about, Fail, info.GetMessage(), ""}
 	}
-	var name *net.DNSError
 	next := "check that the node is running and that its port is reachable from this machine"
-	if errors.As(p.Err, &name) {
+	if _, ok := errors.AsType[*net.DNSError](p.Err); ok {
 		next = "the host name does not resolve on this machine"
 	}
 	if errors.Is(p.Err, secret.ErrOther) {

@@ -239,10 +239,10 @@ func parseMembers(nodes, clients []string) (all []authority.Member, err error) {
 				hosts = append(hosts, local)
 			}
 		}
-		all = append(all, authority.Member{Identity: certs.Identity{Role: certs.Node, Name: name}, Hosts: hosts})
+		all = append(all, authority.Member{Role: certs.Node, Name: name, Hosts: hosts})
 	}
 	for _, name := range clients {
-		all = append(all, authority.Member{Identity: certs.Identity{Role: certs.Client, Name: name}})
+		all = append(all, authority.Member{Role: certs.Client, Name: name})
 	}
 	seen := map[string]bool{}
 	for _, m := range all {

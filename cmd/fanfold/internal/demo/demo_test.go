@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/docs/examples/textfiles"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // library returns a corpus of two small files and its expected results.
@@ -90,9 +90,7 @@ func TestCompareCounts_FindsEachDifference(t *testing.T) {
 		"invented": func(c map[string]uint64) { c["unicorn"] = 1 },
 	} {
 		counts := make(map[string]uint64)
-		for word, n := range libraryCounts {
-			counts[word] = n
-		}
+		maps.Copy(counts, libraryCounts)
 		spoil(counts)
 		if err := found.compareCounts(counts); err == nil {
 			t.Errorf("%s: not found", name)
@@ -148,13 +146,13 @@ func TestMonitor_MeasuresTheOutage(t *testing.T) {
 }
 
 func TestPlan_RandomVictimsAreThereToKill(t *testing.T) {
-	r := &run{Config: Config{Kill: Random, Nodes: 1}, random: rand.New(rand.NewPCG(1, 2))}
+	r := &run{Kill: Random, Nodes: 1, random: rand.New(rand.NewPCG(1, 2))}
 	for range 50 {
 		if f := r.planFault(0); f.victim == Follower || f.inMap || f.at < 0 || f.at >= 1 {
 			t.Errorf("planned %+v for one node", f)
 		}
 	}
-	if f := (&run{Config: Config{Kill: Leader}}).planFault(0); f.victim != Leader || !f.inMap || f.at != 0.5 {
+	if f := (&run{Kill: Leader}).planFault(0); f.victim != Leader || !f.inMap || f.at != 0.5 {
 		t.Errorf("the first round plans %+v, want the leader in the middle of the map", f)
 	}
 }

@@ -200,8 +200,7 @@ func shellCount(ctx context.Context, path string) (map[string]uint64, error) {
 	cmd.Stdin = io.NewSectionReader(file, 0, file.Size())
 	out, err := cmd.Output()
 	if err != nil {
-		var failed *exec.ExitError
-		if errors.As(err, &failed) {
+		if failed, ok := errors.AsType[*exec.ExitError](err); ok {
 			err = fmt.Errorf("%w: %s", err, bytes.TrimSpace(failed.Stderr))
 		}
 		return nil, err

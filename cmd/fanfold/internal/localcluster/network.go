@@ -41,12 +41,12 @@ func (c *Cluster) Secure() (client string, err error) {
 		return "", err
 	}
 	for _, node := range c.Nodes {
-		member := authority.Member{Identity: certs.Identity{Role: certs.Node, Name: node.ID}, Hosts: []string{"127.0.0.1"}}
+		member := authority.Member{Role: certs.Node, Name: node.ID, Hosts: []string{"127.0.0.1"}}
 		if node.certificates, err = ca.Issue(member, certificateValidity); err != nil {
 			return "", err
 		}
 	}
-	if client, err = ca.Issue(authority.Member{Identity: certs.Identity{Role: certs.Client, Name: "client"}}, certificateValidity); err != nil {
+	if client, err = ca.Issue(authority.Member{Role: certs.Client, Name: "client"}, certificateValidity); err != nil {
 		return "", err
 	}
 	folder, err := certs.Open(client)

@@ -157,14 +157,15 @@ func (b Bar) line() string {
 
 // render formats a bar as a line of at most width characters.
 func (b Bar) render(width int, colour bool) string {
-	numbers := fmt.Sprintf(" %9s  %s", fmt.Sprintf("%d/%s", b.Done, total(b.Total)), b.State)
+	var numbers strings.Builder
+	fmt.Fprintf(&numbers, " %9s  %s", fmt.Sprintf("%d/%s", b.Done, total(b.Total)), b.State)
 	for _, text := range []string{b.Note, b.Detail} {
 		if text != "" {
-			numbers += "  " + text
+			numbers.WriteString("  " + text)
 		}
 	}
 	label := fmt.Sprintf("%-*s ", cmp.Or(b.LabelWidth, labelWidth), cut(b.Label, labelWidth))
-	cells := min(barWidth, max(0, width-len(label)-len(numbers)))
+	cells := min(barWidth, max(0, width-len(label)-len(numbers.String())))
 	if b.LabelWidth > 0 {
 		cells = min(cells, max(barWidth/4, width-len(label)-detailedWidth))
 	}
@@ -178,7 +179,7 @@ func (b Bar) render(width int, colour bool) string {
 	if colour {
 		full = "\x1b[32m" + full + "\x1b[0m"
 	}
-	return label + full + empty + cut(numbers, width-len(label)-cells)
+	return label + full + empty + cut(numbers.String(), width-len(label)-cells)
 }
 
 // cut shortens text to at most width bytes of whole characters. No character takes more columns

@@ -203,8 +203,7 @@ var unsupportedParallelOptions = map[string]string{
 
 // mapFlagError names the options of GNU parallel that are not supported.
 func mapFlagError(_ *cobra.Command, err error) error {
-	var unknown *pflag.NotExistError
-	if errors.As(err, &unknown) {
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		name := "--" + unknown.GetSpecifiedName()
 		if unknown.GetSpecifiedShortnames() != "" {
 			name = name[1:]

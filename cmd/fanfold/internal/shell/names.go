@@ -61,7 +61,7 @@ var (
 // Analyze returns what a command names. It expands variables, ~ and globs as the shell would now,
 // and errs on the side of including too much.
 func Analyze(args []string) Names {
-	a := analyzer{Names: Names{Paths: map[string]Use{}, ReadOnly: true}, dirs: []string{""}, assigned: map[string]string{}, own: map[string]bool{}}
+	a := analyzer{Paths: map[string]Use{}, ReadOnly: true, dirs: []string{""}, assigned: map[string]string{}, own: map[string]bool{}}
 	a.command(args)
 	for _, arg := range args {
 		for _, m := range variable.FindAllStringSubmatch(arg, -1) {

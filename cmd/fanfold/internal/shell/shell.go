@@ -31,8 +31,8 @@ var (
 // IsScript reports whether the argument that follows words is the script of `sh -c`.
 func IsScript(words []string) bool {
 	found := false
-	for i := len(words) - 1; i >= 0; i-- {
-		switch word := words[i]; {
+	for i, word := range slices.Backward(words) {
+		switch {
 		case slices.Contains(shells, filepath.Base(word)):
 			return found
 		case strings.HasPrefix(word, "-"):

@@ -46,7 +46,7 @@ func pinnedTypes() []reflect.Type {
 		reflect.TypeOf(struct {
 			private `json:"named"`
 			Person  `json:"person"`
-		}{private: private{closed: 1}}),
+		}{closed: 1}),
 		reflect.TypeFor[struct {
 			Person
 			Product

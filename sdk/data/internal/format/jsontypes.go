@@ -50,7 +50,7 @@ func (c jsonCompiler) structOf(t reflect.Type) jsonFunc {
 	}
 	skip := func(d *Decoder, i int, _ unsafe.Pointer) (int, error) { return d.skip(i) }
 	for _, f := range Unreadable(t) {
-		s.add(&jsonField{Field: Field{Name: f.Name}, decode: skip, omitted: &f})
+		s.add(&jsonField{Name: f.Name, decode: skip, omitted: &f})
 	}
 	return s.decode
 }

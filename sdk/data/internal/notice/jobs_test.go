@@ -118,7 +118,7 @@ func TestTable_ReadAsAMapOrWrittenWithAnAny(t *testing.T) {
 		Right
 	}
 	withCluster(t, func(t *testing.T, c *cluster) {
-		joined := emitting("joined", 1, both{Right: Right{Large: []int{1<<24 + 1}}})
+		joined := emitting("joined", 1, both{Large: []int{1<<24 + 1}})
 		raw := emitting[int, any]("raw", 1, []byte("hi"))
 		c.deploy(joined, raw)
 		c.logDefault()

@@ -46,7 +46,7 @@ func (c *checker) findCauses(f *function) (changed bool) {
 }
 
 func (c *checker) findingAt(n ast.Node, h hazard, name string, f fate) finding {
-	return finding{pos: n.Pos(), cause: cause{Hazard: h, Name: name, Fate: f, Where: c.where(n.Pos())}}
+	return finding{pos: n.Pos(), Hazard: h, Name: name, Fate: f, Where: c.where(n.Pos())}
 }
 
 // findingsOf returns the causes of a function that f invokes. Those of a literal in body code keep
