@@ -34,6 +34,7 @@ var assets = []string{
 	"docs/chaos-report.png",
 	"docs/dashboard.png",
 	"fsm/internal/kernel/testdata/logs/version*.zip",
+	"jepsen-lite/internal/olddata/testdata/*.tar.gz",
 	"sdk/data/internal/text/testdata/0.python.?sv",
 	"sdk/data/internal/text/testdata/lines.*",
 	"sdk/data/parquet/testdata/*.parquet",
