@@ -213,7 +213,7 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
             ["atMostOnce"] = type.AtMostOnce,
             ["timeoutMs"] = Connection.Millis(type.Timeout),
         };
-        if (type.Priority is { } priority) request["priority"] = priority; // older nodes reject the field
+        if (type.Priority is { } priority) request["priority"] = priority;
         var response = await SubmitAsync(key, request, cancel);
         foreach (var note in response.TryGetProperty("notes", out var notes) ? notes.Deserialize<string[]>()! : [])
         {
@@ -714,12 +714,6 @@ internal sealed class Connection : IDisposable
         if (details is { ValueKind: JsonValueKind.Array } list) // the full API wraps its errors
         {
             info = Member(list.EnumerateArray().FirstOrDefault(), "debug") ?? info;
-        }
-        // A leader up to release 0.8 rejects the removed node that has forwarded a request. The caller is
-        // not at fault, and another node will serve it. Errors under /v1/ have no subcode to go by.
-        if (Text("code") == "UNAUTHENTICATED" && Text("message").Contains("was removed from the cluster"))
-        {
-            return new("NO_LEADER", Text("message")) { Status = status };
         }
         if (Text("code") is [>= 'A' and <= 'Z', ..] code)
         {
@@ -1411,10 +1405,9 @@ internal sealed class Worker(
         }
     }
 
-    // Progress has requests of its own, because older nodes reject the field.
+    // Progress has requests of its own, because a poll may be waiting for jobs.
     private async Task SendProgressAsync()
     {
-        var warnings = new WarningLog(logger);
         while (!ended.IsCancellationRequested)
         {
             await Task.Delay(1000);
@@ -1431,10 +1424,6 @@ internal sealed class Worker(
                     await nodes.SendAsync(HeartbeatPath, request, TimeSpan.Zero, ended.Token);
                     foreach (var one in some) one.Context.MarkSent(one.Report);
                 }
-            }
-            catch (FanfoldException e) when (e.Code == "INVALID")
-            {
-                warnings.Once("Progress is not shown until the nodes are upgraded: " + e.Message);
             }
             catch (Exception) { } // the next round repeats it, and the poll reports an outage
         }

@@ -36,9 +36,7 @@ async function post(path, body, waitMs = 0) {
       if (response.ok) return { ...(await response.json()), sent };
       const message = `HTTP ${response.status}: ${await response.text()}`;
       const unrouted = response.status === 404 && session; // the address has worked, so a proxy has lost its route
-      // A leader up to release 0.8 rejects a removed node that forwards the request. Another node will serve it.
-      const removed = response.status === 401 && message.includes("was removed from the cluster");
-      const temporary = response.status >= 500 || response.status === 429 || unrouted || removed;
+      const temporary = response.status >= 500 || response.status === 429 || unrouted;
       if (!temporary) return { refused: response.status, message };
       throw new Error(message);
     } catch (error) {

@@ -32,8 +32,6 @@ def post(path, json, wait = 0)
   raise IOError, message if response.code.to_i >= 500 || response.code == "429"
   # With a session, the address has worked, so a proxy has lost its route.
   raise IOError, message if response.code == "404" && JSON.parse(json, max_nesting: false)["session"]
-  # A leader up to release 0.8 rejects a removed node that forwards the request. Another node will serve it.
-  raise IOError, message if response.code == "401" && message.include?("was removed from the cluster")
 
   { "refused" => response.code, "message" => message }
 rescue IOError, SystemCallError, SocketError, Timeout::Error, OpenSSL::SSL::SSLError, Net::HTTPBadResponse, JSON::ParserError => e

@@ -12,7 +12,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/fanfold/fanfold/dag/subcode"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -42,8 +41,8 @@ func removedNodeClient(w *world, op string) {
 	r.wantNoticed()
 }
 
-// removal plays a node that was removed, but still forwards calls to a leader of release 0.8. That
-// leader rejects the node's certificate, and the caller gets the rejection as its own.
+// removal plays a node that was removed, but still forwards calls to the leader. The leader
+// answers those calls with NO_LEADER, and the node names no other to try.
 type removal struct {
 	w       *world
 	fronts  [2]*front
@@ -107,16 +106,14 @@ func (r *removal) wantNoticed() {
 	}
 }
 
-// writeNodeRemoved responds as release 0.8 does, so it does not follow a rewording.
+// writeNodeRemoved responds as a leader does to a call that a removed node has forwarded.
 func writeNodeRemoved(out http.ResponseWriter, r *http.Request) {
 	info := &apiv1.ErrorInfo{
-		Code: "UNAUTHENTICATED", Subcode: subcode.NodeRemoved,
-		Message: "client certificate rejected: node n2 was removed from the cluster; an admin can " +
-			"readmit it with `fanfold cluster add n2=RAFT/API`",
+		Code: "NO_LEADER", Message: "node n2, which forwarded this call, is no longer a member: use another node",
 	}
-	if strings.HasPrefix(r.URL.Path, "/v1/") { // these errors have no subcode
+	if strings.HasPrefix(r.URL.Path, "/v1/") {
 		out.Header().Set("Content-Type", "application/json")
-		out.WriteHeader(http.StatusUnauthorized)
+		out.WriteHeader(http.StatusServiceUnavailable)
 		_, _ = io.WriteString(out, marshal(callError{Code: info.Code, Message: info.Message}))
 		return
 	}
@@ -124,7 +121,7 @@ func writeNodeRemoved(out http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		panic(err)
 	}
-	rejection := connect.NewError(connect.CodeUnauthenticated, errors.New(info.Message))
+	rejection := connect.NewError(connect.CodeUnavailable, errors.New(info.Message))
 	rejection.AddDetail(detail)
 	_ = connect.NewErrorWriter().Write(out, r, rejection) // the driver may have gone
 }

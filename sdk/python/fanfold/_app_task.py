@@ -158,12 +158,12 @@ class AppTask(ExplainsMissing, Generic[P, Returned, R]):
         raised = 0
         if max_retries is None:
             max_retries = self.max_retries
-        elif context and context._max_attempts:
+        elif context:
             raised = min(max_retries + 1, MAX_ATTEMPTS)
         elif self.max_retries is not None and max_retries > self.max_retries:
             raise Invalid(
                 f"task {self.name} is declared with max_retries={self.max_retries}, "
-                f"so retry cannot allow {max_retries}: raise it in @app.task, or upgrade the nodes"
+                f"so retry cannot allow {max_retries}: raise it in @app.task"
             )
         if context and max_retries is not None and context._retries >= max_retries:
             if context._stop.seen and context._stop.cause != "timeout":

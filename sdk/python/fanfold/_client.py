@@ -16,7 +16,7 @@ from ._batches import Batches
 from ._bulk import rejection, submit_all
 from ._certs import target
 from ._dead import DeadLetters
-from ._errors import Error, Invalid, OutcomeUnknown, name_job, refusal
+from ._errors import Invalid, OutcomeUnknown, name_job
 from ._graph import Workflow
 from ._job import Job, JobStatus, status_of
 from ._namespace import in_namespace
@@ -69,7 +69,6 @@ class Client:
         self.queues = Queues(self)
         self.limits = Limits(self)
         self.dead = DeadLetters(self)
-        self._version = 0
 
     def __enter__(self) -> Client:
         return self
@@ -159,22 +158,15 @@ class Client:
         ask = {"state": state, "workflow": workflow, "where": dict(where or {}), "text": text}
         times = {"since": since, "until": until}
         created = {f"{what}_ms": instant(at, what) for what, at in times.items() if at is not None}
-        newer = {"queue": queue, "task": task, "partition": partition, "time": created}
-        ask.update({key: value for key, value in newer.items() if value})  # older nodes reject them
+        narrower = {"queue": queue, "task": task, "partition": partition, "time": created}
+        ask.update({key: value for key, value in narrower.items() if value})
         return map(status_of, self._job_pages(ask))
 
     def _job_pages(self, ask: dict[str, Any]) -> Iterator[dict[str, Any]]:
         """Asks for partial pages, so that a long search does not time out."""
-        partial = {"allow_partial": True}
         token = ""
         while True:
-            try:
-                page = self._read("ListJobs", {**ask, **partial, "page_token": token})
-            except Invalid as e:
-                if not partial or "allow_partial" not in str(e):
-                    raise
-                partial = {}  # nodes up to 0.6 reject it, and any page may go to one
-                continue
+            page = self._read("ListJobs", {**ask, "allow_partial": True, "page_token": token})
             yield from page.get("jobs", [])
             if not (token := page.get("nextPageToken", "")):
                 return
@@ -315,29 +307,9 @@ class Client:
     ) -> tuple[dict[str, Any], int]:
         """A Job message and its size."""
         job = job_message(graph, options)
-        for option in ("signal", "attributes", "version"):
-            if options.get(option):
-                self._require_version(3, option)
         size = len(document(job, "an option"))
         job["input"] = self.upload(document(doc, "the input"))
         return job, size + len(job["input"].get("inline", ""))
-
-    def _require_version(self, version: int, option: str) -> None:
-        """Rejects an option that an older node would silently ignore."""
-        if self._version >= version:
-            return
-        try:
-            self._version = self._read("ClusterStatus", {"brief": True}).get("newestVersion", 0)
-        except Error as e:
-            if e.code != "FORBIDDEN":
-                raise
-            self._version = version  # this token may still be allowed to make the call itself
-        if self._version < version:
-            raise refusal(
-                "CONFLICT",
-                f"the node runs an older version that does not support {option}=: "
-                "upgrade the nodes first",
-            )
 
     def _send(self, jobs: list[dict[str, Any]]) -> list[dict[str, Any]]:
         results: list[dict[str, Any]] = self.call("SubmitJobs", {"jobs": jobs})["results"]

@@ -13,7 +13,7 @@ from ._errors import Error
 from ._patient import PatientRequests, start
 from ._polling import Polling
 from ._proxy_pause import ProxyPause
-from ._session import RELEASES, Message, Session
+from ._session import Message, Session
 from ._slow_upload import SlowUpload
 from ._stream import Stream
 from ._wire import Lost, Nodes, Refused
@@ -144,25 +144,14 @@ class Connection(threading.Thread):
             self._warned_alone = True
 
     def _connect(self, node: str, proxied: bool) -> None:
-        for release in RELEASES:
-            try:
-                self._connect_as(release, node, proxied)
-                return
-            except Refused as e:
-                # Only an older node rejects a field of the hello, and it gives no other sign.
-                too_new = e.error.code == "INVALID" and "unknown field" in str(e)
-                if not too_new or release == RELEASES[-1]:
-                    raise
-
-    def _connect_as(self, release: tuple[int, int], node: str, proxied: bool) -> None:
         nodes, now = self._nodes, time.monotonic()
         if proxied and now - nodes.routes.buffered.get(node, -_RETEST_AFTER) < _RETEST_AFTER:
             polling = Polling(nodes, node, self._session, self._patient, self._background)
-            self._serve(polling, release, node, proxied)
+            self._serve(polling, node, proxied)
             return
         stream = Stream(nodes, node, "Work", proxied, resumes=self._session.id != "0")
         try:
-            self._serve(stream, release, node, proxied)
+            self._serve(stream, node, proxied)
         except Lost:
             if proxied and not stream.answered:
                 nodes.routes.buffered[node] = now
@@ -172,7 +161,7 @@ class Connection(threading.Thread):
                 raise
             nodes.routes.buffered[node] = now  # such as after 411, for a request without a length
 
-    def _serve(self, channel: Channel, release: tuple[int, int], node: str, proxied: bool) -> None:
+    def _serve(self, channel: Channel, node: str, proxied: bool) -> None:
         session = self._session
         sender = threading.Thread(
             target=self._send, args=(channel,), name="fanfold-sender", daemon=True
@@ -181,7 +170,7 @@ class Connection(threading.Thread):
         try:
             sent = time.monotonic()
             with session.lock:
-                hello = session.hello(release)
+                hello = session.hello()
             channel.send(hello)
             message = channel.receive()
             with session.lock:

@@ -148,14 +148,14 @@ class Context:
     _undone: int = 0  # how often the task has started clean, as after compensation
     _outcome: Mapping[str, Any] = field(default_factory=dict, repr=False)
     _crashes: int = 0  # included in `attempt`
-    _max_attempts: int = 0  # 0 if the node does not tell
+    _max_attempts: int = 0
     _sent_by_name: bool = False  # see CALL_HEADER
     # The tasks whose self.retry has raised RetryAfter in this attempt.
     _retrying: set[str] = field(default_factory=set, repr=False, compare=False)
 
     @property
     def last_attempt(self) -> bool:
-        """Whether the retry policy allows no further attempt. Nodes before 0.5 do not tell."""
+        """Whether the retry policy allows no further attempt."""
         return 0 < self._max_attempts <= self._retries + 1
 
     @property
@@ -168,7 +168,7 @@ class Context:
         """In a finally step or a compensation: why the job did not succeed, or None."""
         job, state = self._outcome.get("id", self.job), self._outcome.get("state", "")
         if not state and self.workflow.endswith(".undo"):  # the name of every compensation job
-            why = "its error is unknown: it was purged, or the node is older than 0.4"
+            why = "its error is unknown: it was purged"
             return JobFailed(job, {"message": why})
         kind = {"FAILURE": JobFailed, "CANCELED": JobCanceled}.get(state)
         return kind(job, self._outcome.get("error", {})) if kind else None

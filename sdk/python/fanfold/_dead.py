@@ -70,6 +70,5 @@ class DeadLetters:
         match = {"workflow": workflow, "queue": queue, "error_type": error_type}
         message = {"id": new_id(), "filter": match, "jobs": per_second, "period_ms": 1000}
         if top_level:
-            self._client._require_version(6, "top_level")
             message["top_level"] = True
         return str(self._client.call("StartRedrive", message)["id"])

@@ -42,9 +42,6 @@ class Dispatcher:
         self.attempts: dict[Fence, Attempt] = {}  # waiting for a slot, or running
         self.outbox = Outbox()
         self.draining = False
-        self.reports_stuck = False  # the cluster accepts failures of attempts that still run
-        self.marks_overlap = False  # the cluster says which attempts may outlast the lease
-        self.reports_unstarted = False  # the cluster accepts the mark "unstarted"
         self.lease_until = 0.0
         self.reports_due = 0.0
         self.updates_due: float | None = None
@@ -104,7 +101,7 @@ class Dispatcher:
         A thread cannot be killed, so one that must not overlap with a later run keeps its lease.
         """
         for a in list(self.attempts.values()):
-            exclusive = self.marks_overlap and (a.at_most_once or not a.may_overlap)
+            exclusive = a.at_most_once or not a.may_overlap
             a.kept = not self.pool.kill(a) and exclusive
             if not a.kept:
                 self._report(a, RELEASE)
@@ -125,9 +122,8 @@ class Dispatcher:
                 lane.back_off(now)
         for a in list(self.attempts.values()):
             if now > self.lease_until and (a.started is None or not a.may_overlap):
-                # If the session resumes, the leader still counts on a report. An older cluster
-                # marks no task, so its tasks are only asked to stop.
-                self.stop(a, "lost", interrupt=self.marks_overlap)
+                # If the session resumes, the leader still counts on a report.
+                self.stop(a, "lost")
             if a.deadline is not None and now > a.deadline and a.started is not None:
                 self.stop(a, "timeout")
             if a.overdue_at is not None and now > a.overdue_at and not a.overdue:
@@ -145,7 +141,7 @@ class Dispatcher:
     def _got_stuck(self, a: Attempt) -> None:
         """Its slot stays taken, here and in the cluster's limits, until the function returns."""
         _log.warning("%s does not stop (%s) and keeps its slot", a, a.stop.cause)
-        if a.stop.cause == "timeout" and self.reports_stuck and not (a.gone or a.reported):
+        if a.stop.cause == "timeout" and not (a.gone or a.reported):
             failure = self._overran(a)["failure"] | {"stuck": True}
             self.outbox.post(a.fence, a.report({"failure": failure}), a.take_log())
             self.reports_due = 0.0
@@ -185,8 +181,7 @@ class Dispatcher:
             return
         a.reported = True
         if a.started is None or outcome == UNSTARTED:
-            if self.reports_unstarted or a.at_most_once:
-                outcome = {"unstarted": True} | outcome
+            outcome = {"unstarted": True} | outcome
         elif "release" in outcome and a.stop.cause == "lost":
             outcome = {"lease_lost": True} | outcome
         due = time.monotonic() + delay

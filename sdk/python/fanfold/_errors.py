@@ -259,23 +259,9 @@ def refusal(code: str, message: str, retry_after: float = 0.0, subcode: str = ""
     """The exception of a code of the API."""
     error = _KINDS.get(code, Error)(message or code, code, retry_after)
     error._subcode = subcode
-    if code == "UNAUTHENTICATED" and has_subcode(error, "NODE_REMOVED"):
-        # A leader up to release 0.8 rejects the removed node that has forwarded the call. The
-        # caller is not at fault, nothing was done, and another node will serve it.
-        return refusal("NO_LEADER", message, retry_after, "NODE_REMOVED")
     return error
-
-
-# What nodes up to release 0.5 write, which send no subcode. This does not follow a rewording.
-_OLDER_TEXTS = {
-    "LET_FINISH": "revoked without terminate",
-    "NODE_REMOVED": "was removed from the cluster",
-    "START_DEADLINE": "must start by",
-}
 
 
 def has_subcode(error: Error, subcode: str) -> bool:
     """Whether a node's error is the given case of its code, as in docs/errors.md."""
-    if error._subcode:
-        return error._subcode == subcode
-    return _OLDER_TEXTS[subcode] in str(error)
+    return error._subcode == subcode

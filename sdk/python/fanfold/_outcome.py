@@ -55,16 +55,6 @@ def plain_failure(
     return {"failure": {"error": error, "timeout": timeout, "permanent": permanent}}
 
 
-def for_release_0_3(report: Outcome) -> Outcome:
-    """A report without the fields that nodes before 0.4 reject."""
-    report = {k: v for k, v in report.items() if k != "lease_lost"}
-    if "failure" in report:
-        error = {k: v for k, v in report["failure"]["error"].items() if k != "details"}
-        failed = {k: v for k, v in report["failure"].items() if k != "crash"}
-        report["failure"] = failed | {"error": error}
-    return report
-
-
 def _details(e: BaseException) -> str:
     """The attribute details of an exception with a fanfold_code, as JSON, if it fits."""
     try:

@@ -30,7 +30,6 @@ _log = logging.getLogger("fanfold")
 _EXIT_WAIT = 5.0  # for a retiring process's stop hooks
 _START_TRIES = 3  # failed starts in a row, after which the worker gives up
 _CRASH_LIMIT = 3
-_CRASH_DELAY_MS = "500"
 
 
 @dataclass(eq=False)
@@ -240,11 +239,8 @@ class ProcessPool:
         retried = policy._retries_any_error()
         if code != -signal.SIGKILL and (not retried or (policy.attempts or limit) < limit):
             return plain_failure(PROCESS_DIED, text, permanent=not retried)
-        # Before version 6, a cluster can only count it as a failure. Every attempt so far may then
-        # have been a crash, and the policy's backoff may be minutes.
-        runs = int(a.message.get("attempt", 1)) + int(a.message.get("crashes", 0))
-        died = plain_failure(PROCESS_DIED, text, permanent=runs >= limit)
-        return {"failure": died["failure"] | {"crash": True, "retry_after_ms": _CRASH_DELAY_MS}}
+        died = plain_failure(PROCESS_DIED, text)
+        return {"failure": died["failure"] | {"crash": True}}
 
 
 def _describe(code: int) -> str:

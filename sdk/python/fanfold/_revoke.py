@@ -34,7 +34,7 @@ _MAX_CHECKS = 10_000
 def revoke(client: Client, job_id: str, terminate: bool) -> None:
     job = client._read("GetJob", {"id": job_id})["job"]
     if terminate and job["state"] == "CANCELED" and job.get("cancelReason") == REVOKED:
-        _terminate_revoked(client, job_id)
+        client.cancel(job_id, "revoked")
     elif job["state"] in FINAL_STATES:
         _log.warning("revoke has no effect: job %s has finished as %s", job_id, job["state"])
     elif terminate:
@@ -46,16 +46,6 @@ def revoke(client: Client, job_id: str, terminate: bool) -> None:
         watcher.start()
     else:
         client.cancel(job_id, REVOKED)
-
-
-def _terminate_revoked(client: Client, job_id: str) -> None:
-    client.cancel(job_id, "revoked")
-    if client._read("GetJob", {"id": job_id})["job"].get("cancelReason") == REVOKED:
-        _log.warning(
-            "terminate has no effect until the cluster's upgrade to 0.6 is finished: "
-            "job %s was revoked before, and its tasks may still be running",
-            job_id,
-        )
 
 
 def _runs_last_tasks(job: dict[str, Any]) -> bool:

@@ -223,7 +223,7 @@ class Runner:
             except Exception:
                 _log.exception("could not apply the retry policy of task %s", context.task)
         outcome = failure(e, timeout=timeout, permanent=permanent or exhausted, discard=discard)
-        if exhausted and not discard and context._max_attempts:  # older nodes lack the field
+        if exhausted and not discard:
             # Without the limit, the cluster would take the error for a rejection without an effect.
             outcome["failure"]["max_attempts"] = 1
         return outcome

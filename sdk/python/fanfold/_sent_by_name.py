@@ -22,7 +22,7 @@ def complete_assignment(assignment: dict[str, Any], task: Task[Any, Any]) -> Non
     if timeout := step_options(task).get("timeout_ms"):
         assignment.setdefault("timeoutMs", timeout)
     attempts = 1 if task.at_most_once else task.retry.attempts
-    if attempts and "maxAttempts" in assignment:  # older nodes accept no limit in a report either
+    if attempts:
         assignment["maxAttempts"] = attempts
 
 

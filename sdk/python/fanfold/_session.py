@@ -11,7 +11,6 @@ from typing import Any
 
 from ._dispatcher import Dispatcher
 from ._outbox import Entry
-from ._outcome import for_release_0_3
 from ._revoke import REVOKED
 from ._values import base
 
@@ -22,10 +21,6 @@ _CAUSES = {
     "TIMEOUT": "timeout",
     **dict.fromkeys(("JOB_CANCELED", "JOB_EXPIRED", "JOB_FAILED"), "canceled"),
 }
-
-# In JSON, a node rejects the fields that it does not know. These are the releases whose fields a
-# worker tries, newest first.
-RELEASES = ((0, 4), (0, 3), (0, 2))
 
 
 class Session:
@@ -44,27 +39,20 @@ class Session:
         self.id = "0"
         self._nonce = secrets.token_bytes(16)
         self._hellos = 0
-        self._release = RELEASES[0]
         self._next_beat = 0.0
         self._beat_sent: float | None = None  # of the heartbeat that has no answer yet
         self._drain_sent = False
         self._stopped = False
         self._prefetched = False
 
-    def hello(self, release: tuple[int, int]) -> Message:
-        """It and the messages after it have only the fields that the given release knows."""
-        self._release = release
+    def hello(self) -> Message:
         self._hellos += 1
         work = self._work
         work.outbox.resend_all()
         self._beat_sent, self._drain_sent = None, False
         resume = {"session": self.id, "nonce": base(self._nonce), "held": self.held()}
         hello = {**self._identity, **resume, "ttl_ms": str(int(self.ttl * 1000))}
-        if release >= (0, 4):
-            hello |= {"sequence": str(self._hellos), "reports_lost_leases": True}
-        if release < (0, 3):
-            del hello["isolate"]
-            hello["kinds"] = [{"name": kind["name"]} for kind in hello["kinds"]]
+        hello |= {"sequence": str(self._hellos), "reports_lost_leases": True}
         return {"hello": hello}
 
     def held(self) -> list[Message]:
@@ -98,12 +86,9 @@ class Session:
         return {"session": self.id, "namespace": self._identity["namespace"], "work": message}
 
     def request_of(self, entries: list[Entry], earlier_logs: Sequence[Message] = ()) -> Message:
-        reports = self._for_node([entry.report for entry in entries])
+        reports = [entry.report for entry in entries]
         final_logs = [entry.log for entry in entries if entry.log]
         return self.request({"reports": reports, "logs": [*earlier_logs, *final_logs]})
-
-    def _for_node(self, reports: list[Message]) -> list[Message]:
-        return [for_release_0_3(r) for r in reports] if self._release < (0, 4) else reports
 
     def welcome(self, w: Message, hello_sent: float) -> None:
         work = self._work
@@ -111,9 +96,6 @@ class Session:
         self.heartbeat = int(w.get("heartbeatMs", 0)) / 1000 or max(self.ttl / 3, 0.1)
         self._next_beat = time.monotonic() + self.heartbeat
         work.lease_until = hello_sent + self.ttl
-        work.reports_stuck = w.get("stuckReports", False)
-        work.marks_overlap = w.get("marksOverlap", False)
-        work.reports_unstarted = w.get("unstartedReports", False)
         lost = w.get("drop", [])
         if not w.get("resumed"):
             lost = [a.message["fence"] for a in work.attempts.values()]  # of the previous session
@@ -124,8 +106,8 @@ class Session:
             lane.changed |= self._prefetched
         work.outbox.note_welcome()
         self.id = w.get("session", "0")
-        # Where the two differ, "session" is a secret.
-        _log.info("worker %s is connected, session %s", self.name, w.get("id", self.id))
+        # "session" is a secret, and "id" is not.
+        _log.info("worker %s is connected, session %s", self.name, w.get("id"))
 
     def set_aside(self, report: Message) -> None:
         self._work.outbox.set_aside(report)
@@ -174,8 +156,7 @@ class Session:
                 m["heartbeat"], self._beat_sent = True, now
             work.outbox.resend_deferred()
         if work.outbox.unsent and (m or now >= work.reports_due):
-            reports, logs = work.outbox.take()
-            m["reports"] = self._for_node(reports)
+            m["reports"], logs = work.outbox.take()
         if changed := [lane for lane in work.lanes if lane.changed and not work.draining]:
             m["prefetch"] = [{"queue": lane.queue, "slots": lane.prefetch} for lane in changed]
             self._prefetched = True
@@ -197,7 +178,7 @@ class Session:
                 m["stopped"] = True
         if self.leaving and not (work.outbox.unsent or work.outbox.uploading or self.closed):
             m["goodbye"] = self.closed = True
-            if work.reports_unstarted and work.holds_only_unstarted():
+            if work.holds_only_unstarted():
                 m["unstarted"] = True  # any other lease is an assignment that crossed the drain
         return m
 

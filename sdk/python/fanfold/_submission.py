@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Literal
@@ -127,8 +126,6 @@ def job_message(graph: Graph, options: Mapping[str, Any]) -> dict[str, Any]:
         job["options"] = more
     if at is not None:
         job["not_before_ms"] = str(instant(at, "at"))
-    elif "start_in_ms" in more:  # for clusters that predate start_in_ms
-        job["not_before_ms"] = str(int(time.time() * 1000) + int(more["start_in_ms"]))
     return job
 
 

@@ -15,7 +15,7 @@ from concurrent.futures import Future, InvalidStateError
 from typing import Any
 
 from ._client import Client
-from ._errors import Error, has_subcode
+from ._errors import Error
 from ._obstacles import RETRY_PAUSE, describe
 from ._stream import Stream
 from ._wire import TRY_TIMEOUT, Lost, Refused
@@ -85,8 +85,6 @@ class Waiter:
                     time.sleep(RETRY_PAUSE)
                 elif not e.passing:
                     self._fail_all(e.error)
-                elif has_subcode(e.error, "NODE_REMOVED"):  # the certificate may be the client's
-                    trouble = e
                 self._nodes.leave(node)
                 if e.leader:
                     self._nodes.follow(e.leader)

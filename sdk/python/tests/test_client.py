@@ -21,13 +21,13 @@ class ClientTest(unittest.TestCase):
         again = self.client.submit("idle", {"n": 1}, key="once")
         self.assertEqual((first.id, False, True), (again.id, first.existing, again.existing))
 
-    def test_a_list_continues_after_an_empty_page_also_on_an_older_node(self) -> None:
+    def test_a_list_continues_after_an_empty_page(self) -> None:
         job = self.client.call("GetJob", {"id": self.client.submit("idle").id})["job"]
-        pages = [{"nextPageToken": "t"}, Invalid('unknown field "allow_partial"'), {"jobs": [job]}]
+        pages = [{"nextPageToken": "t"}, {"jobs": [job]}]
         with mock.patch.object(self.client, "_read", side_effect=pages) as read:
             self.assertEqual([job["id"]], [found.id for found in self.client.jobs()])
         asked = [(call.args[1].get("allow_partial"), call.args[1]["page_token"]) for call in read.call_args_list]
-        self.assertEqual([(True, ""), (True, "t"), (None, "t")], asked)
+        self.assertEqual([(True, ""), (True, "t")], asked)
 
     def test_what_waits_has_not_ended(self):
         job = self.client.submit("idle", delay=timedelta(hours=1), headers={"tenant": "a\nb"}, priority=0)

@@ -12,14 +12,14 @@ IDENTITY = {"worker": "w", "kinds": [{"name": "a", "defaults": "{}"}], "isolate"
 
 
 class SessionTest(unittest.TestCase):
-    def connect(self, release, welcome, *may_overlap):
+    def connect(self, welcome, *may_overlap):
         """Opens a session with two slots, and assigns it an attempt for each mark."""
         self.pool = mock.Mock()
         self.work = Dispatcher({"q": Lane("q", 2, False)}, {}, 10.0, lambda *_: self.pool)
         self.session = Session(self.work, IDENTITY, 15.0)
         self.work.lock.acquire()
         self.addCleanup(self.work.lock.release)
-        hello = self.session.hello(release)["hello"]
+        hello = self.session.hello()["hello"]
         self.session.welcome(welcome, 0.0)
         for i, mark in enumerate(may_overlap):
             self.work.assign({"fence": {"index": i}, "task": {}, "mayOverlap": mark}, "1", 0.0)
@@ -30,7 +30,7 @@ class SessionTest(unittest.TestCase):
         return [(r["fence"]["index"], r.get("lease_lost", False)) for r in reports]
 
     def test_at_the_end_of_the_lease_only_exclusive_attempts_are_interrupted(self):
-        self.connect((0, 4), {"marksOverlap": True}, True, False, True)
+        self.connect({}, True, False, True)
         ordinary, exclusive, _waiting = self.work.attempts.values()
         self.work.check_clocks(16.0)
         self.pool.stop.assert_called_once_with(exclusive, True)
@@ -39,25 +39,16 @@ class SessionTest(unittest.TestCase):
         self.assertEqual([ordinary], list(self.work.attempts.values()))
 
     def test_an_attempt_whose_function_never_ran_has_lost_no_lease(self):
-        self.connect((0, 4), {"marksOverlap": True}, False)
+        self.connect({}, False)
         (attempt,) = self.work.attempts.values()
         self.work.check_clocks(16.0)
         self.work._finished(attempt, UNSTARTED)
         self.assertEqual([(0, False)], self.reports())
 
-    def test_an_older_cluster_gets_no_new_fields_and_its_tasks_are_not_killed(self):
-        hello = self.connect((0, 3), {}, False)
-        self.assertFalse({"sequence", "reports_lost_leases"} & set(hello))
-        (attempt,) = self.work.attempts.values()
-        self.work.check_clocks(16.0)
-        self.pool.stop.assert_called_once_with(attempt, False)
-        self.work._finished(attempt, RELEASE)
-        self.assertNotIn("lease_lost", self.session.next_message(float("inf"))["reports"][0])
-
     def test_hellos_are_numbered_and_the_key_is_not_logged(self):
         with self.assertLogs("fanfold", "INFO") as logs:
-            first = self.connect((0, 4), {"session": "4503599627370497", "id": "7"})
-        second = self.session.hello((0, 4))["hello"]
+            first = self.connect({"session": "4503599627370497", "id": "7"})
+        second = self.session.hello()["hello"]
         self.assertEqual(("1", "2"), (first["sequence"], second["sequence"]))
         self.assertEqual("4503599627370497", second["session"])
         self.assertTrue(logs.output[0].endswith("session 7"))

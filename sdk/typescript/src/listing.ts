@@ -1,4 +1,3 @@
-import { FanfoldError } from "./errors";
 import { Job } from "./job";
 import { only } from "./options";
 import type { Api } from "./wire/api";
@@ -44,20 +43,10 @@ export async function countJobs(api: Api, filter: JobFilter): Promise<JobCounts>
 export async function* listJobs(api: Api, filter: object): AsyncGenerator<Job> {
   type Page = { jobs?: { id: string }[]; nextPageToken?: string };
   const request = { namespace: api.namespace, ...only(filter, ["state", ...filterNames], "jobs") };
-  let allowPartial: true | undefined = true; // so that a long search does not time out
-  const read = async (pageToken: string | undefined): Promise<Page> => {
-    try {
-      return await api.read<Page>("ListJobs", { ...request, allowPartial, pageToken });
-    } catch (error) {
-      const rejected = error instanceof FanfoldError && error.code === "INVALID";
-      if (!allowPartial || !rejected || !error.message.includes("allowPartial")) throw error;
-      allowPartial = undefined; // nodes up to 0.6 reject it, and any page may go to one
-      return read(pageToken);
-    }
-  };
   let page: Page = {};
   do {
-    page = await read(page.nextPageToken);
+    // Partial pages keep a long search from timing out.
+    page = await api.read<Page>("ListJobs", { ...request, allowPartial: true, pageToken: page.nextPageToken });
     yield* (page.jobs ?? []).map(({ id }) => new Job(api, id, true));
   } while (page.nextPageToken);
 }

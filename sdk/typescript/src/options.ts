@@ -179,7 +179,7 @@ export function jobFields(given: AddOptions & TaskOptions): api.Job {
   return {
     id: optional(given.id, checkKey, "id"),
     key: optional(given.key, checkKey, "key"),
-    notBeforeMs: delay ? Date.now() + delay : optional(given.at, unixMillis, "at"), // older clusters ignore startInMs
+    notBeforeMs: optional(given.at, unixMillis, "at"),
     retainMs: optional(given.retain, (duration, what) => Math.max(1, millis(duration, what)), "retain"),
     options: {
       partition: optional(given.partition, checkText, "partition"),

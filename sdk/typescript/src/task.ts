@@ -105,7 +105,6 @@ export abstract class Submittable<In, Out, More> {
   /** Returns the unfinished job with this unique, throttle or debounce key, or else the job with this idempotency key. */
   async find(key: string, options: { sharedScope?: string } = {}): Promise<Job<Out> | undefined> {
     const request = { namespace: this.#api.namespace, workflow: this.name, key: checkText(key, "key"), ...only(options, ["sharedScope"], "find") };
-    await this.#api.requireVersion(7, "find");
     const { job } = await this.#api.read<{ job?: string }>("FindJob", request);
     return job ? new Job(this.#api, job, true) : undefined;
   }
@@ -154,10 +153,8 @@ export abstract class Submittable<In, Out, More> {
 
   #submit({ message, input }: Prepared, sequence?: Sequence): Promise<Outcome> {
     const api = this.#api;
-    const shared = message.options?.unique?.sharedScope;
-    if (message.input && !shared) return api.submitter.submit(message, sequence);
-    return Promise.resolve(shared && api.requireVersion(6, "sharedScope"))
-      .then(() => message.input ?? upload(api.nodes, input, false, api.deadline))
+    if (message.input) return api.submitter.submit(message, sequence);
+    return upload(api.nodes, input, false, api.deadline)
       .then((value) => api.submitter.submit({ ...message, input: value }, sequence), asFanfoldError);
   }
 

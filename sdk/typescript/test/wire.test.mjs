@@ -49,15 +49,6 @@ test("a stream's messages do not depend on how it is split", async () => {
   await assert.rejects(read([whole.subarray(0, -1)]), /ended unexpectedly/);
 });
 
-test("only the rejection of a removed node counts as an outage", () => {
-  const older = "client certificate rejected: node n2 was removed from the cluster";
-  const codeOf = (info) => errorOf(messages.ErrorInfo.decode(messages.ErrorInfo.encode(info))).code;
-  assert.equal(codeOf({ code: "UNAUTHENTICATED", message: "reworded", subcode: "NODE_REMOVED" }), "NO_LEADER");
-  assert.equal(codeOf({ code: "UNAUTHENTICATED", message: older }), "NO_LEADER");
-  assert.equal(codeOf({ code: "UNAUTHENTICATED", message: older, subcode: "TOKEN_REQUIRED" }), "UNAUTHENTICATED");
-  assert.equal(codeOf({ code: "CONFLICT", message: older, subcode: "NODE_REMOVED" }), "CONFLICT");
-});
-
 test("addresses and tokens", () => {
   const env = { FANFOLD_ADDR: "a:1, https://b/prefix/,[::1]:80", FANFOLD_TOKEN: "app\n", FANFOLD_WORKER_TOKEN: "work" };
   const { urls, token, workerToken } = targetOf({}, env);

@@ -55,7 +55,7 @@ type notExported string
 
 func (e notExported) Error() string { return string(e) }
 
-const errNoExporter = notExported("no connected worker can write it (that needs release 0.8)")
+const errNoExporter = notExported("no connected worker can write it")
 
 var errTakenOver = errors.New("a later export has taken over the destination")
 

@@ -92,8 +92,7 @@ func WhileActive(ctx context.Context) context.Context {
 		if len(known.Jobs) == 0 {
 			return false, nil
 		}
-		active := known.Jobs[0].StepActive
-		return active == nil || *active, nil // nil is from a node of release 0.6
+		return known.Jobs[0].GetStepActive(), nil
 	})
 }
 
@@ -132,7 +131,7 @@ func (o Owner) statusOf(ctx context.Context, other Owner) (status, error) {
 		return unknown, err
 	case len(known.Jobs) == 0:
 		return stopped, nil
-	case known.Jobs[0].StepActive == nil: // from a node of release 0.6
+	case known.Jobs[0].StepActive == nil: // the claim names no step
 		return unknown, nil
 	case known.Jobs[0].GetStepActive():
 		return running, nil

@@ -124,7 +124,7 @@ def values():
     ]
 
 
-# The rest has the edits that docs/upgrade.md prescribes to keep the behavior of 0.3.
+# The rest has the edits that keep the behavior of 0.3.
 
 inbox, shared = asyncio.Queue(), []
 

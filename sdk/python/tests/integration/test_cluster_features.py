@@ -1,19 +1,9 @@
-"""Behavior that needs the cluster's part of release 0.3."""
+"""Behavior that the cluster and the SDK provide together."""
 
 import pytest
 import sample
 
-from fanfold import Invalid, JobFailed
-
-
-@pytest.fixture(autouse=True)
-def recent_node(fanfold_client):
-    job = {"options": {"no_defaults": ["timeout_ms"]}}
-    try:
-        fanfold_client.call("SubmitJobs", {"jobs": [job]})
-    except Invalid as e:
-        if "unknown field" in str(e):
-            pytest.skip("the node predates announced defaults")
+from fanfold import JobFailed
 
 
 def test_declared_options_apply_to_a_job_submitted_by_name(fanfold_worker, fanfold_client):

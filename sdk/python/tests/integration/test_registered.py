@@ -7,8 +7,6 @@ from fanfold import NotFound, Registered
 
 
 def test_it_is_listed_started_and_scheduled(fanfold_worker, fanfold_client):
-    if fanfold_client.call("ClusterStatus").get("clusterVersion", 0) < 7:
-        pytest.skip("the node predates workflows by name")
     assert sample.add.delay(1).get(60) == 11  # the worker has connected
     (add,) = (w for w in fanfold_client.workflows() if w.name == sample.add.name)
     value = {"x": 2}

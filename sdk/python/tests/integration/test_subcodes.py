@@ -1,4 +1,4 @@
-"""Decisions follow an error's subcode, and its text only if the node is too old to send one."""
+"""Decisions follow an error's subcode, and never its text."""
 
 import base64
 
@@ -10,7 +10,6 @@ from fanfold._wire import refused_by
 
 REVOKED = "job J1 has ended: revoked without terminate: it can no longer save checkpoints"
 LATE = "the job must start by 2020-01-01T00:00:00Z, which is in the past or before its start time"
-REMOVED = "client certificate rejected: node n2 was removed from the cluster"
 
 
 def of_call(code, message, subcode):
@@ -25,29 +24,12 @@ def of_submission(code, message, subcode):
 
 
 @pytest.mark.parametrize(
-    ("error", "code", "older", "subcode"),
+    ("error", "code", "text", "subcode"),
     [
         (of_call, "CANCELED", REVOKED, "LET_FINISH"),
         (of_submission, "INVALID", LATE, "START_DEADLINE"),
     ],
 )
-def test_reworded_and_older_messages_are_recognized(error, code, older, subcode):
+def test_only_the_subcode_counts(error, code, text, subcode):
     assert has_subcode(error(code, "reworded", subcode), subcode)
-    assert has_subcode(error(code, older, ""), subcode)
-    assert not has_subcode(error(code, older, "OTHER"), subcode)
-    assert not has_subcode(error(code, "something else", ""), subcode)
-
-
-@pytest.mark.parametrize(
-    ("code", "message", "subcode", "want"),
-    [
-        ("UNAUTHENTICATED", "reworded", "NODE_REMOVED", "NO_LEADER"),
-        ("UNAUTHENTICATED", REMOVED, "", "NO_LEADER"),
-        ("UNAUTHENTICATED", REMOVED, "TOKEN_REQUIRED", "UNAUTHENTICATED"),
-        ("CONFLICT", REMOVED, "NODE_REMOVED", "CONFLICT"),
-    ],
-)
-def test_only_the_rejection_of_a_removed_node_counts_as_an_outage(
-    code: str, message: str, subcode: str, want: str
-) -> None:
-    assert of_call(code, message, subcode).code == want
+    assert not has_subcode(error(code, text, "OTHER"), subcode)

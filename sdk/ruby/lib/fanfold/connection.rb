@@ -162,17 +162,10 @@ module Fanfold
       info = wrapped if wrapped.is_a?(Hash)
       status = response.code.to_i
       plain = "HTTP #{status}: #{text[0, 500]}"
-      return Error.new(code_of(info), info["message"] || plain, status:) if info["code"].to_s.match?(/\A[A-Z_]+\z/)
+      return Error.new(info["code"], info["message"] || plain, status:) if info["code"].to_s.match?(/\A[A-Z_]+\z/)
 
       temporary = [408, 429, 500, 502, 503, 504].include?(status)
       Error.new(temporary ? "OUTCOME_UNKNOWN" : "HTTP", plain, status:)
-    end
-
-    # A leader up to release 0.8 rejects the removed node that has forwarded a request. The caller is
-    # not at fault, and another node will serve it. Errors under /v1/ have no subcode to go by.
-    def code_of(info)
-      removed = info["code"] == "UNAUTHENTICATED" && info["message"].to_s.include?("was removed from the cluster")
-      removed ? "NO_LEADER" : info["code"]
     end
   end
   private_constant :Connection

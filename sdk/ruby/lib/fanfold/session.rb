@@ -56,14 +56,13 @@ module Fanfold
       false # the session then expires
     end
 
-    # Returns whether the entries have arrived. They have a request of their own, because older nodes
-    # reject the field.
+    # Returns whether the entries have arrived. They have a request of their own, because a poll
+    # may be waiting for jobs.
     def progress(entries)
       body = JSON.generate({ session: id, namespace: @hello[:namespace], progress: entries })
       @connection.request("/v1/worker/heartbeat", body)
       true
-    rescue Error => e
-      Warnings.once("progress is not shown until the nodes are upgraded: #{e.message}") if e.code == "INVALID"
+    rescue Error
       false
     end
 

@@ -1,5 +1,4 @@
 import { now } from "../duration";
-import { FanfoldError } from "../errors";
 import { asFanfoldError } from "./connect";
 import { Nodes } from "./nodes";
 import { Notes } from "./notes";
@@ -15,7 +14,6 @@ export class Api {
   readonly waiter: Waiter;
   readonly namespace: string;
   readonly timeout: number;
-  #version: Promise<number> | undefined;
 
   constructor(target: Target, timeout: number | undefined) {
     this.timeout = timeout ?? 30_000;
@@ -59,17 +57,6 @@ export class Api {
       yield page as Page;
       pageToken = page.nextPageToken;
     } while (pageToken);
-  }
-
-  /** Rejects a feature that a node of an earlier release would silently ignore. */
-  async requireVersion(version: number, feature: string): Promise<void> {
-    this.#version ??= this.read<{ newestVersion?: number }>("ClusterStatus", { brief: true }).then((status) => status.newestVersion ?? 0);
-    try {
-      if ((await this.#version) < version) throw new FanfoldError("CONFLICT", `the nodes do not support ${feature}: upgrade them first`);
-    } catch (error) {
-      this.#version = undefined;
-      throw error;
-    }
   }
 
   #call(method: string, request: object, changes: boolean): Promise<Buffer> {

@@ -27,24 +27,7 @@ export function isFromProxy(status: number | undefined, code: string): boolean {
   return code === "HTTP" || ((status === 401 || status === 403) && !isDenial(code) && !isTransient(code));
 }
 
-/**
- * A leader up to release 0.8 rejects the removed node that has forwarded a call. The caller is not
- * at fault, nothing was done, and another node will serve it.
- */
-export class NodeRemoved extends FanfoldError {
-  constructor(message: string) {
-    super("NO_LEADER", message);
-  }
-}
-
-function isNodeRemoved({ code, subcode, message }: ErrorInfo): boolean {
-  if (code !== "UNAUTHENTICATED") return false;
-  // Nodes up to release 0.5 send no subcode.
-  return subcode ? subcode === "NODE_REMOVED" : message.includes("was removed from the cluster");
-}
-
 export function errorOf(info: ErrorInfo): FanfoldError {
-  if (isNodeRemoved(info)) return new NodeRemoved(info.message);
   return Object.assign(new FanfoldError(info.code, info.message), { leader: info.leader, retryAfter: info.retryAfterMs });
 }
 

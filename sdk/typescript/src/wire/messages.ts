@@ -4,7 +4,7 @@ import { bool, bytes, type Decoded, type Encodable, list, message, opaque, text,
 
 export const MapEntry = message({ key: [1, text], value: [2, text] });
 export const ErrorInfo = message({
-  code: [1, text], message: [2, text], leader: [3, text], retryAfterMs: [4, uint], subcode: [5, text],
+  code: [1, text], message: [2, text], leader: [3, text], retryAfterMs: [4, uint],
 });
 export const TaskError = message({
   type: [1, text], message: [2, text], stack: [3, text], step: [4, text], details: [6, text], cause: [7, text],
@@ -77,7 +77,6 @@ export const SendWorkRequest = message({
 
 export const Welcome = message({
   session: [1, uint64], ttlMs: [2, uint], heartbeatMs: [3, uint], resumed: [4, bool], drop: [5, list(opaque)],
-  stuckReports: [6, bool], marksOverlap: [21, bool],
 });
 export const Assignment = message({
   fence: [1, opaque], task: [2, opaque], kind: [3, text], step: [4, text], job: [5, text], attempt: [7, uint],

@@ -1,7 +1,7 @@
 // Waits for any number of jobs on one stream, or with polls behind a proxy, through any outage.
 import { now } from "../duration";
 import type { FanfoldError } from "../errors";
-import { asFanfoldError, isTransient, NodeRemoved } from "./connect";
+import { asFanfoldError, isTransient } from "./connect";
 import { AwaitJobsRequest, AwaitJobsResponse, type JobResult, PollJobsRequest } from "./messages";
 import { type Nodes, tryTimeout } from "./nodes";
 import type { Notes } from "./notes";
@@ -88,9 +88,8 @@ export class Waiter {
           for (const id of [...this.#listeners.keys()]) this.#deliver(id, error);
           continue;
         }
-        // If the certificate is the client's own, no node will serve it, and the wait must not be silent.
-        // Nor may a proxy's error be, which only its operator can fix.
-        if (error instanceof NodeRemoved || error.routeLost) this.notes.log(`still waiting for jobs: ${error.message}`);
+        // A proxy's error must not be silent, because only its operator can fix it.
+        if (error.routeLost) this.notes.log(`still waiting for jobs: ${error.message}`);
         if (!this.outage) tries = 0;
         this.outage = error;
         for (const [listener, started] of this.#impatient) {

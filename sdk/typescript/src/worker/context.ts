@@ -7,7 +7,7 @@ export interface Context {
   readonly queue: string;
   /** From 1. */
   readonly attempt: number;
-  /** The retry policy allows no further attempt. Nodes before 0.5 do not tell. */
+  /** The retry policy allows no further attempt. */
   readonly lastAttempt?: boolean;
   /** The handler's input, for listeners of events. */
   readonly input?: unknown;

@@ -61,8 +61,6 @@ export class Session {
   #nonce = randomBytes(16);
   #hellos = 0;
   #expiry: NodeJS.Timeout | undefined;
-  #stuckReports = false;
-  #marksOverlap = false;
   #heartbeatDue = false;
   /** Only one heartbeat is unanswered at a time, so that each answer has its send time. */
   #heartbeatSent: number | undefined;
@@ -109,8 +107,6 @@ export class Session {
     this.key = welcome.session;
     this.ttl = welcome.ttlMs;
     this.heartbeatInterval = welcome.heartbeatMs || Math.max(welcome.ttlMs / 3, 100);
-    this.#stuckReports = welcome.stuckReports;
-    this.#marksOverlap = welcome.marksOverlap;
     this.#heartbeatSent = undefined;
     this.#drainSent = this.goodbyeSent = false;
     if (!welcome.resumed) this.#nonce = randomBytes(16);
@@ -286,8 +282,7 @@ export class Session {
         return this.#finish(lease, message[2], message[3]);
       case "stuck":
         lease.stuck = true;
-        // An older cluster would free the slot. There, the hard timeout fails the attempt.
-        if (this.#stuckReports && !lease.revoked) {
+        if (!lease.revoked) {
           this.outbox.report(lease, { failure: { ...message[2], stuck: true } }, message[3] ? lease.ticket : undefined);
         } else if (message[3]) {
           this.post(["acknowledged", lease.ticket, false, false]);
@@ -334,7 +329,7 @@ export class Session {
 
   /** The process may live on after `close`, so a release would start a second copy beside the handler. */
   #keeps(lease: Lease): boolean {
-    return this.#marksOverlap && (!lease.mayOverlap || lease.atMostOnce) && !lease.revoked;
+    return (!lease.mayOverlap || lease.atMostOnce) && !lease.revoked;
   }
 
   #kept(): Lease[] {
