@@ -19,6 +19,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
+	"github.com/fanfold/fanfold/sdk/internal/warn"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // Call gives access to the raw API, with the routing and retries that the client's own methods use.
@@ -183,7 +185,7 @@ func (c *Client) callContext(ctx context.Context, p callOptions) (context.Contex
 func (c *Client) untilClosed(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	life := c.life
-	if ctx.Value(workerKey{}) != nil {
+	if worker.InSession(ctx) {
 		life = c.connections.Context()
 	}
 	if life.Err() != nil { // AfterFunc is asynchronous, so a call could slip in before it runs
@@ -227,7 +229,7 @@ func (c *Client) classify(base string, err error) verdict {
 		case "UNAUTHENTICATED":
 			// A leader of 0.8 or earlier says this about the node that has forwarded the call.
 			if api.subcode == subcode.NodeRemoved {
-				warnOnce(c.log, api.Message, "fanfold: a call came from a removed node, and is retried: "+
+				warn.Once(c.log, api.Message, "fanfold: a call came from a removed node, and is retried: "+
 					"remove that node from the addresses, and do not use its certificate", "error", err)
 				c.router.Forget(base)
 				return verdict{err: err}
@@ -343,12 +345,8 @@ func pages[T any](ctx context.Context, c *Client, what string,
 // node has ever responded to this client, the cluster is probably down or the address is wrong, and
 // the user should be told quickly.
 
-const (
-	firstTimeout = 2500 * time.Millisecond // of a call without a deadline, while no node has ever responded
-	// outageWarning is how long a worker waits before it warns. It exceeds firstTimeout, because a
-	// failed call may end the program with the same message.
-	outageWarning = 2800 * time.Millisecond
-)
+// firstTimeout is the timeout of a call without a deadline, while no node has ever responded.
+const firstTimeout = 2500 * time.Millisecond
 
 // reachability tracks whether a client has ever reached a node.
 type reachability struct {

@@ -1,12 +1,9 @@
 package sdk
 
 import (
-	"cmp"
-	"context"
 	"sync"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
@@ -17,8 +14,6 @@ import (
 const (
 	transferWarnAfter = 5 * time.Second // outlasts a failover
 	transferWarnEvery = time.Minute
-	rejectionPause    = 2 * time.Second
-	largeReport       = 32 << 10 // a smaller one passes any link on which the worker can connect
 )
 
 var (
@@ -52,39 +47,4 @@ func (c *Client) noteRetriedTransfer(transfer string, began time.Time, err error
 		warning += "; on a slow link, upload fewer at once (in a worker, lower the concurrency)"
 	}
 	c.log.Warn(warning, "error", err)
-}
-
-// noteResentReports is called for each new link. A large report that outlives one link after another
-// cannot pass, although the leader is within reach. Precondition: mu is held.
-func (s *session) noteResentReports() {
-	earlier := s.resentSince
-	s.resentSince = map[fence]time.Time{}
-	for f, r := range s.reports {
-		isSetAside := s.oversized[f].report == r // that has its own warning
-		if r.SizeVT() < largeReport || isSetAside {
-			continue
-		}
-		s.resentSince[f] = cmp.Or(earlier[f], time.Now())
-		s.worker.client.noteRetriedTransfer(uploadCall.transfer, s.resentSince[f], wire.ErrSilent)
-	}
-}
-
-// noteAbandonedTransfer warns about a task that the worker gives back, since the cluster counts no
-// failure for it.
-func (a *attempt) noteAbandonedTransfer(err error) {
-	if !a.interrupted() && a.session.worker.client.transferWarnings.isDue() {
-		a.session.log.Warn("a large input or result cannot be transferred, so its task will run again",
-			"job", a.msg.Job, "task", a.msg.Kind, "error", err)
-	}
-}
-
-// pauseAfterRejection spaces the tries of a transfer that is rejected at once, as by a proxy without a
-// route for it. It returns false if ctx ends first.
-func pauseAfterRejection(ctx context.Context) bool {
-	select {
-	case <-time.After(rejectionPause):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -383,3 +383,11 @@ func NewDecoder(codec Codec, pages ...string) http.Handler {
 		_, _ = w.Write(doc)
 	})
 }
+
+// sealWhole is seal for a list whose items the cluster need not tell apart.
+func (c *Client) sealWhole(list []byte) ([]byte, error) {
+	if c.cfg.Codec == nil {
+		return list, nil
+	}
+	return c.sealOne(list, nil)
+}

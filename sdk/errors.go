@@ -15,22 +15,24 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/advice"
+	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // Errors returned by calls. Test for them with errors.Is; the returned errors add details and what
 // to do next.
 var (
 	// ErrNotFound means that the job or other object does not exist, or was purged.
-	ErrNotFound = errors.New("not found")
+	ErrNotFound = sdkerr.ErrNotFound
 	// ErrInvalid means that the request is malformed. Nothing was stored.
-	ErrInvalid = errors.New("invalid")
+	ErrInvalid = sdkerr.ErrInvalid
 	// ErrConflict means that the ID exists with another workflow or input, or that the current state
 	// does not allow the call.
 	ErrConflict = errors.New("conflict")
 	// ErrExists means that another job holds the unique key, and the conflict policy is [Reject].
 	ErrExists = errors.New("exists")
 	// ErrTooLarge means that a payload exceeds 64 MiB, or a graph exceeds its limits.
-	ErrTooLarge = errors.New("too large")
+	ErrTooLarge = sdkerr.ErrTooLarge
 	// ErrTypeMismatch means that the reply to durable.Request does not fit its Go type. A cluster
 	// at version 1 also returns it if a task name is in use with other types.
 	ErrTypeMismatch = errors.New("type mismatch")
@@ -49,14 +51,14 @@ var (
 	// ClientConfig.Certificates.
 	ErrDenied = errors.New("denied")
 	// ErrClosed means that the client was closed.
-	ErrClosed = errors.New("client closed")
+	ErrClosed = sdkerr.ErrClosed
 
 	// ErrJobFailed means that the job ended in FAILURE. Use errors.As with a [*JobError] for
 	// details.
-	ErrJobFailed = errors.New("job failed")
+	ErrJobFailed = sdkerr.ErrJobFailed
 	// ErrJobCanceled means that the job was canceled. It is also the context cause of the job's
 	// running tasks.
-	ErrJobCanceled = errors.New("job canceled")
+	ErrJobCanceled = sdkerr.ErrJobCanceled
 )
 
 // Reasons for which a task's context is canceled, as returned by context.Cause. The others are
@@ -64,11 +66,11 @@ var (
 var (
 	// ErrLeaseLost means that the worker may have lost the task's lease, so another worker may be
 	// running it.
-	ErrLeaseLost = errors.New("lease lost")
+	ErrLeaseLost = sdkerr.ErrLeaseLost
 	// ErrDraining means that the worker is shutting down. If the handler now returns an error, the
 	// task is released and the attempt does not count. A handler may also return it by itself, from the
 	// start of the shutdown.
-	ErrDraining = errors.New("worker draining")
+	ErrDraining = sdkerr.ErrDraining
 )
 
 // JobError describes a failed or canceled job. It matches [ErrJobFailed] or [ErrJobCanceled] in
@@ -175,7 +177,7 @@ func jobError(id string, state State, e *apiv1.TaskError) error {
 // the loser of a race, and for a child job that had succeeded. In other tasks JobOutcome returns
 // nil, and outside a task it panics.
 func JobOutcome(ctx context.Context) error {
-	m := attemptOf(ctx, "JobOutcome").msg
+	m := worker.AttemptOf(ctx, "JobOutcome").Assignment()
 	o := m.GetOutcome()
 	switch state := State(o.GetState()); {
 	case state.Ended():

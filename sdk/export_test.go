@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/fanfold/fanfold/sdk/internal/selector"
+	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
 
 // SwitchGraph is Switch on a picked field for types that exist only at run time. Each selector picks
@@ -25,4 +26,4 @@ func SwitchGraph(picks []selector.Func, keys []any) ([]byte, error) {
 }
 
 // ForgetWarnings lets the process repeat the warnings that it logs only once.
-func ForgetWarnings() { warned.Clear() }
+func ForgetWarnings() { warn.Forget() }

@@ -16,7 +16,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // linkedFunctions implements link.Functions, which documents its methods. Those that send messages
@@ -37,10 +39,6 @@ func (linkedFunctions) CheckUnit(operation string, d time.Duration) {
 	if lacksUnit(d) {
 		warnOfUnit(operation, d, caller(2))
 	}
-}
-
-func (linkedFunctions) InputType(ctx context.Context) reflect.Type {
-	return attemptOf(ctx, "Continue").core().in
 }
 
 func (linkedFunctions) EncodeValue(ctx context.Context, what string, t reflect.Type, v any) ([]byte, error) {
@@ -162,12 +160,29 @@ func (linkedFunctions) ForDryRun(units []Registrable) (map[string]link.Function,
 			continue
 		}
 		all[name] = func(ctx context.Context, task *apiv1.Assignment) replay.Outcome {
-			result, err := core.run(linkedWorkers{}.Context(ctx, w, task), task.Input)
-			if err == errSuspended {
+			result, err := core.run(private.Of(w).Context(ctx, task), task.Input)
+			if err == worker.ErrSuspended {
 				return replay.Outcome{Suspended: true}
 			}
 			return replay.Outcome{Result: result, Err: err}
 		}
 	}
 	return all, errors.Join(w.errs...)
+}
+
+// functionHandler returns the handler that runs h as a durable function.
+func functionHandler(h Handler) Handler {
+	checked := func(ctx context.Context, input []byte) ([]byte, error) {
+		replay.Of(ctx).CheckFields("input", input, worker.AttemptOf(ctx, "a durable function").Task().Input)
+		result, err := h(ctx, input)
+		if permanent, ok := err.(*permanentError); ok {
+			if bad, ok := permanent.Unwrap().(*CodecError); ok && bad.What == "input" {
+				replay.Of(ctx).BadInput(bad)
+			}
+		}
+		return result, err
+	}
+	return func(ctx context.Context, input []byte) ([]byte, error) {
+		return worker.RunFunction(ctx, input, checked)
+	}
 }

@@ -16,6 +16,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // This file sends the messages of durable functions: signals, requests and submissions.
@@ -32,7 +33,7 @@ func (linkedFunctions) Send(
 	start, submits := to.(*starter)
 	var jobKey string // the idempotency key of the submission
 	if submits {
-		identify := identifyJob(attemptOf(ctx, "Send").msg, q)
+		identify := identifyJob(worker.AttemptOf(ctx, "Send").Assignment(), q)
 		noteKey := submitFunc(func(s *submitSettings) { jobKey = s.job.Key })
 		start = &starter{start.name, start.unit, start.in, append(slices.Clip(start.opts), identify, noteKey)}
 		to = start
@@ -126,8 +127,6 @@ type limitError struct {
 	timeout time.Duration
 }
 
-const errorMessageWaits = "fanfold.MessageWaits"
-
 // limitOf returns nil unless a rejection is for a limit that time can free.
 func limitOf(e *APIError, timeout time.Duration) *limitError {
 	limit := &limitError{cause: e, timeout: timeout}
@@ -150,22 +149,6 @@ func (e *limitError) describe(to *apiv1.TaskError) {
 	if e.timeout != 0 { // a negative one is a deadline that has passed
 		timeoutMS = max(timeoutMS, 1)
 	}
-	to.Type = errorMessageWaits
+	to.Type = worker.MessageWaits
 	to.Details = fmt.Sprintf(`{"inbox":%q,"timeout_ms":%d}`, e.inbox, timeoutMS)
-}
-
-func (linkedFunctions) ReadReceipt(ctx context.Context) ([]byte, error) {
-	a := attemptOf(ctx, "Send")
-	if !a.msg.Journal.GetHasReceipts() {
-		return []byte("null"), nil
-	}
-	running, _ := replay.StepOf(ctx)
-	ref := &apiv1.JournalRef{Step: a.msg.Step, Receipt: running.ReceiptName()}
-	c := a.session.worker.client
-	what := &apiv1.ReadValueRequest_Journal{Journal: ref}
-	doc, err := c.readAll(ctx, &apiv1.ReadValueRequest{Id: a.msg.Job, What: what})
-	if err != nil {
-		return nil, err
-	}
-	return c.unseal(doc)
 }

@@ -13,14 +13,14 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
 
 // This file implements the interfaces of package link, which documents them.
 
 type (
-	linkedClients  struct{}
-	linkedWorkers  struct{}
-	linkedAttempts struct{}
+	linkedClients struct{}
+	linkedWorkers struct{}
 )
 
 // linkedData is nil unless the program imports package data.
@@ -30,7 +30,6 @@ func init() {
 	link.Registered = link.SDK[*Client, *Worker, Registrable, Callee, SubmitOption, AnyOption]{
 		Clients:   linkedClients{},
 		Workers:   linkedWorkers{},
-		Attempts:  linkedAttempts{},
 		Functions: linkedFunctions{},
 		SetData:   func(d link.Data[*Client]) { linkedData = d },
 	}
@@ -84,7 +83,7 @@ func (linkedClients) Encode(
 		return nil, err
 	}
 	if p.job.GetOptions().GetUnique().GetOnConflict() == string(Wait) {
-		warnOnce(c.log, c.cfg.Namespace, "the outbox keeps no order: jobs that wait for a key run one at a time, "+
+		warn.Once(c.log, c.cfg.Namespace, "the outbox keeps no order: jobs that wait for a key run one at a time, "+
 			"but not necessarily in the order in which they were enqueued")
 	}
 	return p.job, nil
@@ -150,10 +149,6 @@ func (linkedWorkers) Supervise(c *Client, s link.Supervisor[*Worker], labels map
 	c.workerLabels = labels
 }
 
-func (linkedWorkers) SetIsolated(w *Worker, isolated bool) { w.isolated.Store(isolated) }
-
-func (linkedWorkers) Abandon(w *Worker) { w.abandon() }
-
 func (linkedWorkers) Tasks(unit Registrable) (tasks []link.Task[Registrable]) {
 	for _, core := range unit.definition().cores() {
 		task := link.Task[Registrable]{Name: core.name, Lossy: core.lossy, Function: core.function, Run: core.run}
@@ -163,14 +158,6 @@ func (linkedWorkers) Tasks(unit Registrable) (tasks []link.Task[Registrable]) {
 		tasks = append(tasks, task)
 	}
 	return tasks
-}
-
-// Context creates an attempt that its session does not run, so the session drops its logs
-// and progress instead of queueing them for a stream.
-func (linkedWorkers) Context(ctx context.Context, w *Worker, task *apiv1.Assignment) context.Context {
-	a := &attempt{session: newSession(ctx, w), msg: task, fence: fenceOf(task.Fence)}
-	a.ctx = context.WithValue(ctx, attemptKey{}, a)
-	return a.ctx
 }
 
 func (linkedWorkers) Wrap(task Registrable, around func(context.Context, func(context.Context) error) error) {
@@ -185,51 +172,6 @@ func (linkedWorkers) Wrap(task Registrable, around func(context.Context, func(co
 	}
 }
 
-func (linkedAttempts) InTask(ctx context.Context) bool { return ctx.Value(attemptKey{}) != nil }
+func (linkedFunctions) IsPermanent(err error) bool { return errors.As(err, new(*permanentError)) }
 
-func (linkedAttempts) Exclusive(ctx context.Context) bool {
-	a := attemptOf(ctx, "Exclusive")
-	a.session.mu.Lock()
-	defer a.session.mu.Unlock()
-	return a.exclusive()
-}
-
-func (linkedAttempts) AtMostOnce(ctx context.Context) bool {
-	return attemptOf(ctx, "AtMostOnce").msg.AtMostOnce
-}
-
-func (linkedAttempts) Drain(ctx context.Context) bool {
-	a := attemptOf(ctx, "Drain")
-	s := a.session
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.runs(a) || a.ctx.Err() != nil {
-		return false
-	}
-	owner := a
-	if a.partOf != nil { // the session knows only the batch, whose context its items share
-		owner = a.partOf.owner
-	}
-	s.drainOne(owner.fence)
-	return errors.Is(context.Cause(a.ctx), ErrDraining)
-}
-
-// versionUnreachable is the cluster version from which a failure may report an unreachable service.
-const versionUnreachable = 11
-
-func (linkedAttempts) MayRelease(ctx context.Context) bool {
-	a, ok := ctx.Value(attemptKey{}).(*attempt)
-	return ok && !a.msg.AtMostOnce && a.session.clusterVersion.Load() >= versionUnreachable
-}
-
-func (linkedAttempts) InputSummary(ctx context.Context) string {
-	return attemptOf(ctx, "Headers").msg.Headers[link.SummaryHeader]
-}
-
-func (linkedAttempts) IsPermanent(err error) bool { return errors.As(err, new(*permanentError)) }
-
-func (linkedAttempts) LocatePanic(ctx context.Context, place string) {
-	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok {
-		a.panicPlace.Store(&place)
-	}
-}
+func (linkedFunctions) HasExternal(t reflect.Type) bool { return hasExternal(t) }

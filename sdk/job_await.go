@@ -16,6 +16,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // AwaitRaw is the untyped form of [Job.Await]: it returns the result as JSON. A client without a
@@ -166,9 +167,9 @@ func (a *awaiter) await(ctx context.Context, id string) (*apiv1.JobResult, error
 		return nil, fmt.Errorf("%w: job ID %q is not a ULID", ErrInvalid, id)
 	}
 	id = strings.ToUpper(id) // responses use upper case
-	defer awaiting(ctx, id)()
-	result, err := a.wait(ctx, id, ctx.Value(attemptKey{}) != nil)
-	if errors.Is(err, ErrDenied) && calledByHandler() {
+	defer worker.Awaiting(ctx, id)()
+	result, err := a.wait(ctx, id, worker.InTask(ctx))
+	if errors.Is(err, ErrDenied) && worker.CalledByHandler() {
 		return a.wait(ctx, id, true)
 	}
 	return result, err

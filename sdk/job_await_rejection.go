@@ -3,8 +3,6 @@ package sdk
 import (
 	"errors"
 	"fmt"
-	"reflect"
-	"runtime"
 	"time"
 )
 
@@ -106,26 +104,5 @@ func (a *awaiter) failDenied(cause error) {
 	defer a.mu.Unlock()
 	for id := range a.waiting {
 		a.finish(id, nil, err, isDue)
-	}
-}
-
-// maxHandlerDepth limits the stack frames between a handler and its Await that calledByHandler sees.
-const maxHandlerDepth = 1024
-
-// calledByHandler reports whether the current goroutine is running a handler. The context usually
-// shows that, but a handler may wait with another one, such as context.Background. It is too slow to
-// call for every wait.
-func calledByHandler() bool {
-	runsHandlers := runtime.FuncForPC(reflect.ValueOf((*attempt).do).Pointer()).Name()
-	callers := make([]uintptr, maxHandlerDepth)
-	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers)])
-	for {
-		frame, more := frames.Next()
-		if frame.Function == runsHandlers {
-			return true
-		}
-		if !more {
-			return false
-		}
 	}
 }

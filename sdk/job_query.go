@@ -18,6 +18,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/conn"
 	"github.com/fanfold/fanfold/sdk/internal/follow"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // JobFilter selects jobs for [Client.List]. An empty field matches everything.
@@ -276,11 +277,7 @@ func Attributes(all map[string]string) SubmitOption {
 // SetAttributes merges search attributes into those of the running task's job. An empty value
 // removes an attribute. Searches see the change when the call returns. It panics outside a task.
 func SetAttributes(ctx context.Context, all map[string]string) error {
-	a := attemptOf(ctx, "SetAttributes")
-	if f := a.function.Load(); f != nil && ((f.Strict() && f.replaying.Load()) || replay.IsDry(ctx)) {
-		return nil // they were set before the next entry, and may have later values by now
-	}
-	if err := a.tellJob(ctx, &apiv1.TellJobRequest{Attributes: all}); err != nil {
+	if err := worker.AttemptOf(ctx, "SetAttributes").SetAttributes(ctx, all); err != nil {
 		return fmt.Errorf("sdk: set attributes: %w", err)
 	}
 	return nil
@@ -313,28 +310,15 @@ func (w *View[T]) Publish(ctx context.Context, v T) error {
 }
 
 func publish(ctx context.Context, view string, v any) error {
-	a := attemptOf(ctx, "Publish")
-	doc, err := a.encode(v)
+	a := worker.AttemptOf(ctx, "Publish")
+	doc, err := encodeSaved(a, v)
 	if x := replay.Of(ctx); err == nil && (x == nil || (ctx.Err() != nil && !replay.IsDry(ctx)) || !x.DeferView(view, doc)) {
-		err = a.tellJob(ctx, &apiv1.TellJobRequest{Show: view, Value: doc})
+		err = a.TellJob(ctx, &apiv1.TellJobRequest{Show: view, Value: doc})
 	}
 	if err != nil {
 		return fmt.Errorf("sdk: publish view %s: %w", view, err)
 	}
 	return nil
-}
-
-func (a *attempt) tellJob(ctx context.Context, q *apiv1.TellJobRequest) error {
-	s := a.session
-	s.mu.Lock()
-	q.Session = s.id
-	s.mu.Unlock()
-	q.Fence = &apiv1.Fence{Index: a.fence.index, Pos: a.fence.pos}
-	q.Job, q.Step, q.Shard = a.msg.Job, a.msg.Task.GetStep(), a.msg.Task.GetShard()
-	return s.worker.client.retry(ctx, taskCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.TellJob(ctx, q)
-		return err
-	})
 }
 
 // Seen is a published value of a view.

@@ -6,15 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
-	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // Request is a [Signal] with a reply (request-response; Temporal calls it an update). A workflow
@@ -131,7 +130,7 @@ func (c *Client) callRequest(ctx context.Context, name string, to Callee, typ, i
 	if q.Key == "" {
 		q.Key = "~" + rand.Text() // deduplicates retries
 	}
-	defer lendWhileWaiting(ctx)()
+	defer worker.LendWhileWaiting(ctx)()
 	id, err := to.sendRequest(ctx, c, q)
 	if err != nil {
 		return wrong(err)
@@ -200,12 +199,12 @@ func (r *Request[In, Out]) Reply(ctx context.Context, to Received[In], out Out) 
 }
 
 func reply(ctx context.Context, name, request string, typ, out any) error {
-	a := attemptOf(ctx, "Reply")
-	doc, err := a.session.worker.client.document(pointee(typ), out)
+	a := worker.AttemptOf(ctx, "Reply")
+	doc, err := ownerOf(a).client.document(pointee(typ), out)
 	if err != nil {
 		return Permanent(fmt.Errorf("sdk: reply to %s: %w", name, err))
 	}
-	return a.replies.add(name, &apiv1.Reply{Request: request, Value: doc})
+	return a.StageReply(name, &apiv1.Reply{Request: request, Value: doc})
 }
 
 // Reject is like [Request.Reply], but the caller gets a [*RejectedError] that describes why. The
@@ -215,51 +214,10 @@ func (r *Request[In, Out]) Reject(ctx context.Context, to Received[In], why erro
 }
 
 func reject(ctx context.Context, name, request string, why error) error {
-	a := attemptOf(ctx, "Reject")
+	a := worker.AttemptOf(ctx, "Reject")
 	if why == nil {
 		return Permanent(fmt.Errorf("sdk: reject %s: %w: the error is nil", name, ErrInvalid))
 	}
-	e := describe(why).failure.Error
-	return a.replies.add(name, &apiv1.Reply{Request: request, Rejection: &apiv1.TaskError{Type: e.Type, Message: e.Message, Details: e.Details}})
-}
-
-// maxReplies is the cluster's limit on the replies of one report.
-const maxReplies = 1000
-
-// stagedReplies holds the replies that wait for an attempt's next report. It is one word, because
-// every attempt has one and few use it.
-type stagedReplies struct{ newest atomic.Pointer[stagedReply] }
-
-// stagedReply is an element of an immutable list. n and size include the earlier ones.
-type stagedReply struct {
-	reply   *apiv1.Reply
-	earlier *stagedReply
-	n, size int
-}
-
-func (s *stagedReplies) add(name string, r *apiv1.Reply) error {
-	for r.Request != "" {
-		e := r.Rejection
-		next := &stagedReply{r, s.newest.Load(), 1, len(r.Value) + len(e.GetType()) + len(e.GetMessage()) + len(e.GetDetails())}
-		if next.earlier != nil {
-			next.n, next.size = next.earlier.n+1, next.earlier.size+next.size
-		}
-		if next.n > maxReplies || next.size > wire.MaxInline {
-			return Permanent(fmt.Errorf("sdk: reply to %s: %w: the task would send %d replies with %d bytes, and the limits are %d and %d",
-				name, ErrTooLarge, next.n, next.size, maxReplies, wire.MaxInline))
-		}
-		if s.newest.CompareAndSwap(next.earlier, next) {
-			break
-		}
-	}
-	return nil
-}
-
-// takeReplies removes and returns the attempt's staged replies, oldest first.
-func (a *attempt) takeReplies() (all []*apiv1.Reply) {
-	for r := a.replies.newest.Swap(nil); r != nil; r = r.earlier {
-		all = append(all, r.reply)
-	}
-	slices.Reverse(all)
-	return all
+	e := describe(why).Error
+	return a.StageReply(name, &apiv1.Reply{Request: request, Rejection: &apiv1.TaskError{Type: e.Type, Message: e.Message, Details: e.Details}})
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/selector"
 	"github.com/fanfold/fanfold/sdk/internal/signalset"
+	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
 
 // Signal is a typed message that a running workflow receives from outside, such as a change of an
@@ -190,7 +191,7 @@ func toSubject(subject any) Recipient {
 			q.Subject = stored
 			return
 		}
-		warnOnce(slog.Default(), t.String(), "fanfold: a subject is sent as it prints, but a step that waits about its type expects its JSON: "+
+		warn.Once(slog.Default(), t.String(), "fanfold: a subject is sent as it prints, but a step that waits about its type expects its JSON: "+
 			"convert it to a string or an integer", "signal", q.Name, "type", t)
 	}
 }

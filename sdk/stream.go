@@ -7,16 +7,19 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"unicode/utf8"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
 	"github.com/fanfold/fanfold/sdk/internal/streams"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 var (
 	// ErrStreamFull means that the streams of a job have reached their limit for its current run. It
 	// also matches [ErrTooLarge].
-	ErrStreamFull = fmt.Errorf("stream full: %w", ErrTooLarge)
+	ErrStreamFull = sdkerr.ErrStreamFull
 	// ErrCursorExpired means that a stream cannot be continued from a cursor without a gap. Discard
 	// what was read, and follow it without a cursor. It also matches [ErrConflict].
 	ErrCursorExpired = fmt.Errorf("cursor expired: %w", ErrConflict)
@@ -192,4 +195,25 @@ func (c *Client) streamPage(
 		}
 	}
 	return page, err
+}
+
+func appendValue(ctx context.Context, key streams.Key, v any) error {
+	return worker.AttemptOf(ctx, "Append").Append(ctx, key, v, encodeStreamValue)
+}
+
+func encodeStreamValue(v any) ([]byte, error) {
+	// JSON would replace the bytes of a character that is split over two values.
+	if s := reflect.ValueOf(v); s.Kind() == reflect.String && !utf8.ValidString(s.String()) {
+		return nil, Permanent(fmt.Errorf(
+			"%w: a stream value is not UTF-8: append whole characters, or use a stream of []byte", ErrInvalid))
+	}
+	doc, err := encodeAny(v)
+	if err != nil {
+		return nil, Permanent(&CodecError{What: "stream value", Type: fmt.Sprintf("%T", v), Err: err})
+	}
+	if len(doc) > streams.MaxValueBytes {
+		return nil, Permanent(fmt.Errorf("%w: a stream value has %d bytes, the limit is %d; split it",
+			ErrTooLarge, len(doc), streams.MaxValueBytes))
+	}
+	return doc, nil
 }

@@ -12,7 +12,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // submit implements Submit for tasks and workflows.
@@ -49,9 +49,9 @@ func withSummary(ctx context.Context, opts []SubmitOption, inputs any) []SubmitO
 	return append(slices.Clip(opts), submitFunc(func(s *submitSettings) { s.summary = summary }))
 }
 
-// addSummary adds link.SummaryHeader, unless the job's own headers come near their limits.
+// addSummary adds worker.SummaryHeader, unless the job's own headers come near their limits.
 func (s *submitSettings) addSummary() {
-	headers, size := map[string]string{link.SummaryHeader: s.summary}, len(s.summary)
+	headers, size := map[string]string{worker.SummaryHeader: s.summary}, len(s.summary)
 	for name, value := range s.options().Headers {
 		headers[name], size = value, size+len(name)+len(value)
 	}
@@ -74,7 +74,7 @@ func (c *Client) SubmitRaw(ctx context.Context, job RawJob, opts ...SubmitOption
 		return "", false, fmt.Errorf("sdk: submit: %w", err)
 	}
 	if c.advisor != nil && !p.hasKey() {
-		c.advisor.SubmittedWithoutKey(ctx.Value(attemptKey{}) != nil)
+		c.advisor.SubmittedWithoutKey(worker.InTask(ctx))
 	}
 	if p.onDone != nil {
 		defer func() { p.onDone.call(id, err) }()

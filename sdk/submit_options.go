@@ -19,6 +19,7 @@ import (
 	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/dag/wording"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
 
 // SubmitOption is an option of [Task.Submit], [Workflow.Submit] and [SubmitBatch].
@@ -36,7 +37,7 @@ type submitSettings struct {
 	errs     []error
 	deferred bool // the job is stored and submitted later, so a large input is not uploaded yet
 
-	summary       string // see link.SummaryHeader
+	summary       string // see worker.SummaryHeader
 	relativeStart bool   // RunIn has set the start time
 }
 
@@ -86,7 +87,7 @@ var idEntropy = &ulid.LockedMonotonicReader{MonotonicReader: ulid.Monotonic(rand
 func JobKey(key string) SubmitOption {
 	if key == "" {
 		at := caller(1)
-		warnOnce(slog.Default(), at, "fanfold: JobKey is empty, so a repeated submission creates a second job",
+		warn.Once(slog.Default(), at, "fanfold: JobKey is empty, so a repeated submission creates a second job",
 			"at", at)
 	}
 	return submitFunc(func(s *submitSettings) { s.job.Key = key })
@@ -204,7 +205,7 @@ func (s *submitSettings) derivePartition(job RawJob, log *slog.Logger) {
 		if step := &g.Steps[i]; step.Options.PartitionBy != "" && step.Input.Op == dag.OpInput {
 			s.options().Partition = step.Options.PartitionOf(job.Input)
 			if s.options().Partition != "" {
-				warnOnce(log, step.Task, "PartitionBy sends a part of an encoded input in plain text: to hide it, submit with a Partition that is a hash of it",
+				warn.Once(log, step.Task, "PartitionBy sends a part of an encoded input in plain text: to hide it, submit with a Partition that is a hash of it",
 					"task", step.Task, "pointer", step.Options.PartitionBy)
 			}
 			return

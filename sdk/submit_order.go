@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
 // submitInOrder is submitConcurrently for jobs that share a unique key. Requests that are in flight
@@ -21,7 +23,7 @@ func (c *Client) submitInOrder(ctx context.Context, all []*submission, prepare f
 				prepared++
 			}
 			size += all[end].job.SizeVT() + framing
-			if end > from && size > requestMax {
+			if end > from && size > conn.MaxRequest {
 				break
 			}
 			if all[end].failedTemporarily() { // in its upload

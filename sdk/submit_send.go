@@ -84,7 +84,7 @@ func (s *submitter) call(
 	if !large && !proxied && s.client.ownsHTTP && len(s.client.cfg.Interceptors) == 0 {
 		return s.streams.submit(ctx, api, req, o)
 	}
-	if n := middle(batch); proxied && n > 0 && req.SizeVT() > requestMax {
+	if n := middle(batch); proxied && n > 0 && req.SizeVT() > conn.MaxRequest {
 		first, err := s.call(ctx, api, batch[:n], o)
 		if err != nil {
 			return nil, err

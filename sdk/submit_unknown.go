@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
 
 // OutcomeUnknownError is the error of a submission that may or may not have been stored. It matches
@@ -66,7 +67,7 @@ func (c *Client) warnOfLateJobs(batch []*submission, results []*apiv1.SubmitResu
 		if r.Error == nil && r.Id == job.Id && mayLeaveNoTrace(job) {
 			const text = "fanfold: a submission was retried after a lost response and has created a job, although " +
 				"its unique key may have returned another job at first: add sdk.JobKey if that does harm"
-			warnOnce(c.log, "", text, "job", r.Id)
+			warn.Once(c.log, "", text, "job", r.Id)
 			return
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
+	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
 
 // Func is a task's handler. It runs at least once: a worker can die after a side effect and before
@@ -54,7 +55,7 @@ type taskCore struct {
 	run Handler
 	// bound is set by Bind. A worker prefers a bound handler to the task's own.
 	bound bool
-	// function is set for a durable function; see worker_function.go.
+	// function is set for a durable function; see functionHandler.
 	function bool
 	strict   bool   // that function holds its job when it does not fit
 	chore    *Chore // nil if there is none
@@ -307,7 +308,7 @@ func checkTypes(what, name, at string, in, out reflect.Type) error {
 	}
 	if err == nil {
 		for _, field := range append(lossy.Unexported(in), lossy.Unexported(out)...) {
-			warnOnce(slog.Default(), field, `fanfold: an unexported field is lost in JSON encoding: export it, or tag it json:"-"`,
+			warn.Once(slog.Default(), field, `fanfold: an unexported field is lost in JSON encoding: export it, or tag it json:"-"`,
 				"field", field, what, name, "declared", at)
 		}
 		return nil

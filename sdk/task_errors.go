@@ -12,11 +12,15 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
+	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
+	"github.com/fanfold/fanfold/sdk/internal/warn"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // permanentError is the wrapper that Permanent adds.
@@ -118,54 +122,26 @@ type PanicError struct {
 
 func (e *PanicError) Error() string { return "panic: " + sprint(e.Value) }
 
-// handlerError is a handler's error, reduced to plain data. The original's methods are the user's
-// code and may panic, as those of a nil pointer do, so only describe calls them.
-type handlerError struct{ failure *apiv1.Failure }
-
-func (e *handlerError) Error() string { return e.failure.Error.Message }
-
-// maxWrapped limits the errors in one chain or tree. errors.As would follow a cycle forever.
-const maxWrapped = 100_000
-
-// describe reduces a handler's error. It never panics.
-func describe(err error) (described *handlerError) {
+// describe is failure for an error whose methods are the application's. It never panics.
+func describe(err error) (described *apiv1.Failure) {
 	defer func() {
 		if v := recover(); v != nil {
 			described = brokenError(err, "its Error or Unwrap method panicked, as that of a nil pointer may: "+sprint(v))
-			described.failure.Error.Stack = clip(string(debug.Stack()), maxErrorStack)
+			described.Error.Stack = sdkerr.Clip(string(debug.Stack()), maxErrorStack)
 		}
 	}()
-	if !finite(err) {
+	if !sdkerr.Finite(err) {
 		return brokenError(err, "it wraps itself")
 	}
-	return &handlerError{failure(err)}
+	return failure(err)
 }
 
-func brokenError(err error, why string) *handlerError {
+func brokenError(err error, why string) *apiv1.Failure {
 	_, permanent := err.(*permanentError)
-	return &handlerError{&apiv1.Failure{Permanent: permanent, Error: &apiv1.TaskError{
+	return &apiv1.Failure{Permanent: permanent, Error: &apiv1.TaskError{
 		Type:    "*sdk.PanicError",
-		Message: clip(fmt.Sprintf("the handler returned a broken error of type %T: %s", err, why), maxErrorMessage),
-	}}}
-}
-
-// finite reports whether unwrapping err comes to an end.
-func finite(err error) bool {
-	todo := []error{err}
-	for n := 0; len(todo) > 0; n++ {
-		if n+len(todo) > maxWrapped {
-			return false
-		}
-		last := todo[len(todo)-1]
-		todo = todo[:len(todo)-1]
-		switch e := last.(type) {
-		case interface{ Unwrap() error }:
-			todo = append(todo, e.Unwrap())
-		case interface{ Unwrap() []error }:
-			todo = append(todo, e.Unwrap()...)
-		}
-	}
-	return true
+		Message: sdkerr.Clip(fmt.Sprintf("the handler returned a broken error of type %T: %s", err, why), sdkerr.MaxMessage),
+	}}
 }
 
 // sprint formats a panic's value. Package fmt survives one panic in a method, but not a second.
@@ -180,21 +156,17 @@ func sprint(v any) (text string) {
 
 // Limits of what is stored about an error.
 const (
-	maxErrorType    = 255
-	maxErrorMessage = 4 << 10
-	maxErrorStack   = 16 << 10
+	maxErrorType  = 255
+	maxErrorStack = 16 << 10
 )
 
 // failure converts a handler's error to its API form.
 func failure(err error) *apiv1.Failure {
-	if described, ok := err.(*handlerError); ok {
-		return described.failure
-	}
 	if step := (*replay.StepFailure)(nil); errors.As(err, &step) {
 		return stepFailure(step)
 	}
 	f := &apiv1.Failure{Error: &apiv1.TaskError{
-		Type: clip(errorType(err), maxErrorType), Message: clip(err.Error(), maxErrorMessage),
+		Type: sdkerr.Clip(errorType(err), maxErrorType), Message: sdkerr.Clip(err.Error(), sdkerr.MaxMessage),
 	}}
 	if code, details := identify(err, declaredErrors()); code != "" {
 		f.Error.Type, f.Error.Details = code, details
@@ -203,12 +175,12 @@ func failure(err error) *apiv1.Failure {
 		limit.describe(f.Error)
 	}
 	if p, ok := errors.AsType[*PanicError](err); ok {
-		f.Error.Stack = clip(string(p.Stack), maxErrorStack)
+		f.Error.Stack = sdkerr.Clip(string(p.Stack), maxErrorStack)
 	}
 	var permanent *permanentError
 	f.Permanent = errors.As(err, &permanent)
 	f.Discard = discards(err)
-	if unreachable, ok := errors.AsType[*link.UnreachableError](err); ok {
+	if unreachable, ok := errors.AsType[*worker.UnreachableError](err); ok {
 		f.UnreachableMs = milliseconds(unreachable.Waited)
 	}
 	if delay, ok := errors.AsType[*delayError](err); ok {
@@ -228,7 +200,7 @@ func errorType(err error) string {
 	name := ""
 	for err != nil {
 		switch err.(type) {
-		case *permanentError, *delayError, *discardError, *link.UnreachableError:
+		case *permanentError, *delayError, *discardError, *worker.UnreachableError:
 		default:
 			t := cmp.Or(replay.ErrorType(err), fmt.Sprintf("%T", err))
 			if !strings.HasPrefix(t, "*fmt.") && !(name != "" && t == "*errors.errorString") {
@@ -241,14 +213,6 @@ func errorType(err error) string {
 		err = errors.Unwrap(err)
 	}
 	return name
-}
-
-// clip truncates s to n bytes and drops invalid UTF-8, which protobuf cannot encode.
-func clip(s string, n int) string {
-	if len(s) > n {
-		s = s[:n]
-	}
-	return strings.ToValidUTF8(s, "")
 }
 
 // DeclareError gives a sentinel error a code that identifies it across processes and languages, and
@@ -346,10 +310,10 @@ func identify(err error, all []declaredError) (code, details string) {
 			encodeErr = fmt.Errorf("they have %d bytes of JSON, and the limit is %d", len(doc), maxErrorDetails)
 		}
 		if encodeErr != nil {
-			warnOnce(slog.Default(), all[i].code, "fanfold: an error is reported without its fields", "code", all[i].code, "error", encodeErr)
+			warn.Once(slog.Default(), all[i].code, "fanfold: an error is reported without its fields", "code", all[i].code, "error", encodeErr)
 			doc = nil
 		}
-		return all[i].code, clip(string(doc), maxErrorDetails)
+		return all[i].code, sdkerr.Clip(string(doc), maxErrorDetails)
 	}
 	wrapped := []error{errors.Unwrap(err)}
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
@@ -389,4 +353,11 @@ func recognize(code string, details any) (found []error) {
 func decodeDetails(doc string) (details any) {
 	_ = decode([]byte(doc), &details) // the cluster stores only valid JSON
 	return details
+}
+
+// stepFailure is failure for an error that package replay has already described.
+func stepFailure(e *replay.StepFailure) *apiv1.Failure {
+	f := proto.CloneOf(e.Failure)
+	f.Error.Message, f.Timeout = sdkerr.Clip(e.Error(), sdkerr.MaxMessage), e.TimedOut
+	return f
 }

@@ -27,12 +27,6 @@ func TestErrorType_NamesTheTellingType(t *testing.T) {
 
 type wrap struct{ error }
 
-func TestClip_KeepsValidUTF8(t *testing.T) {
-	if got := clip("aé\xff", 2); got != "a" {
-		t.Errorf("got %q", got)
-	}
-}
-
 func TestJobError_NamesAFoldNodeByLevelAndIndex(t *testing.T) {
 	err := &JobError{Job: "J", State: Failure, Step: "sum", Shard: dag.Node{Level: 1}.Shard(), Message: "overflow"}
 	if want := "job J failed at step sum[level 1, node 0]: overflow"; err.Error() != want {

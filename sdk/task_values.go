@@ -14,9 +14,10 @@ import (
 	"sync"
 
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
+	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
 	"github.com/fanfold/fanfold/sdk/internal/structfield"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // encodeAny encodes a value according to its dynamic type.
@@ -56,7 +57,7 @@ func decodeError(what string, doc []byte, t reflect.Type, err error) *CodecError
 // taskDecodeError is decodeError for a running task. A worker with a Codec does not describe the
 // value, because errors are stored unencoded and member names may be confidential.
 func taskDecodeError(ctx context.Context, what string, doc []byte, t reflect.Type, err error) *CodecError {
-	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok && a.session.worker.client.cfg.Codec != nil {
+	if a, ok := worker.Find(ctx); ok && ownerOf(a).client.cfg.Codec != nil {
 		doc = nil
 	}
 	return decodeError(what, doc, t, err)
@@ -73,7 +74,7 @@ func shorten(shape string) string {
 	if len(shape) <= shapeText {
 		return shape
 	}
-	return clip(shape, shapeText) + "…"
+	return sdkerr.Clip(shape, shapeText) + "…"
 }
 
 // shapeOfValue describes a document in the notation of jsontype.Shape. It returns "" for invalid
@@ -158,7 +159,7 @@ func keepExternals(ctx context.Context, c *Client, log *slog.Logger, job string,
 	ctx = replay.Outside(ctx)
 	eachExternal(reflect.ValueOf(v), func(e External) {
 		err := e.KeepFor(ctx, c, job)
-		_, released := context.Cause(ctx).(*link.UnreachableError) // the next attempt retains it
+		_, released := context.Cause(ctx).(*worker.UnreachableError) // the next attempt retains it
 		if err != nil && !released {
 			log.Warn("cannot retain an external value; it may be deleted before its job", "job", job, "error", err.Error())
 		}

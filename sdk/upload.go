@@ -2,7 +2,6 @@ package sdk
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -79,34 +78,4 @@ func (c *Client) putChunk(ctx context.Context, api apiv1connect.FanfoldClient, p
 		_, err := api.PutChunk(wire.WithHeader(ctx, wire.NamespaceHeader, c.cfg.Namespace), put)
 		return err
 	})
-}
-
-// keepUpload keeps an uploaded result until its report is acknowledged. The cluster deletes an
-// upload that no report has claimed for an hour, and an outage may last longer.
-func (s *session) keepUpload(a *attempt, result []byte) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.runs(a) {
-		s.uploads[a.fence] = result
-	}
-}
-
-// uploadAgain replaces a report whose upload has expired. The old one stays in reports meanwhile,
-// so that the attempt counts as held.
-func (s *session) uploadAgain(old *apiv1.Report, result []byte) {
-	wanted := func() bool { return s.life.Err() == nil }
-	value, err := s.worker.client.valueWhile(s.life, result, wanted)
-	for errors.Is(err, context.DeadlineExceeded) && wanted() {
-		value, err = s.worker.client.valueWhile(s.life, result, wanted)
-	}
-	r := lostLease(old.Fence, old.Task)
-	if err == nil {
-		r = &apiv1.Report{Fence: old.Fence, Task: old.Task, Outcome: &apiv1.Report_Result{Result: value}}
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if f := fenceOf(old.Fence); s.reports[f] == old {
-		delete(s.uploads, f)
-		s.post(f, r)
-	}
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -18,19 +17,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
-
-// warned holds the warnings that the process has logged. Their subjects come from the program's
-// text, such as source lines and task names, so their number is limited.
-var warned sync.Map
-
-// warnOnce logs a warning about a mistake in the program, once for each subject. Rejecting these
-// mistakes would stop programs in which they do no harm.
-func warnOnce(log *slog.Logger, subject, message string, args ...any) {
-	if _, repeated := warned.LoadOrStore([2]string{message, subject}, nil); !repeated {
-		log.Warn(message, args...)
-	}
-}
 
 // checkUnit warns about a duration that looks like a number without its unit, as in Timeout(30). It
 // must be called by the option's function.
@@ -43,7 +31,7 @@ func checkUnit(option string, d time.Duration) {
 func lacksUnit(d time.Duration) bool { return d > 0 && d < time.Millisecond }
 
 func warnOfUnit(option string, d time.Duration, at string) {
-	warnOnce(slog.Default(), at,
+	warn.Once(slog.Default(), at,
 		"fanfold: a duration is below the resolution of 1 ms: did you leave out its unit, such as time.Second?",
 		"option", option, "duration", d, "at", at)
 }
@@ -58,17 +46,8 @@ func checkDefaultAddress(log *slog.Logger) {
 	}
 	if len(named) > 0 && !slices.ContainsFunc(named, isDefault) {
 		// The variable's value is left out, because a URL may contain a password.
-		warnOnce(log, "", "fanfold: a client uses the default address, although "+addressVariable+" names another: "+
+		warn.Once(log, "", "fanfold: a client uses the default address, although "+addressVariable+" names another: "+
 			"create it with sdk.NewClient(sdk.FromEnv()), or set ClientConfig.Addresses", "address", defaultAddress)
-	}
-}
-
-// warn reports a mistake in a handler to the job's log. It also reaches the process's log, once for
-// each task, even if the worker does not copy task logs there.
-func (a *attempt) warn(message string, args ...any) {
-	Log(a.ctx).Warn(message, args...)
-	if w := a.session.worker; w.local != w.cfg.Logger {
-		warnOnce(w.cfg.Logger, a.msg.Kind, message, append(args, "task", a.msg.Kind, "job", a.msg.Job)...)
 	}
 }
 

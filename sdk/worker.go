@@ -7,16 +7,21 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/http"
 	"os"
+	"reflect"
 	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/sdk/internal/replay"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/private"
+	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // WorkerConfig configures a [Worker]. The zero value of each field selects its default.
@@ -72,25 +77,24 @@ type WorkerConfig struct {
 // heartbeats. If the stream or the leader fails, running tasks continue and the worker resumes its
 // session on a new stream.
 type Worker struct {
+	workerHandle
+
 	client *Client // for the worker's own calls
 	app    *Client // for the calls of handlers and chores; it differs from client only in its token
 	cfg    WorkerConfig
-	local  *slog.Logger // receives task logs
 	tasks  map[string]*taskCore
 	// declared maps the tasks that were registered without a handler to the line that registered
 	// them. Run requires a handler for each.
 	declared map[string]string
 	units    []Registrable
 	errs     []error
-	session  atomic.Pointer[session] // set by Run
-	parked   replay.Cache            // suspended durable functions
-	isolated atomic.Bool             // see link.Workers.SetIsolated
-
-	viewsDenied atomic.Bool // its token may not read views, so replays do not ask again
 
 	registering sync.Mutex // orders Register and the start of Run
 	started     bool
 }
+
+// workerHandle holds the part of a Worker that runs tasks.
+type workerHandle = private.Handle[*worker.Worker]
 
 // NewWorker returns a worker. [Worker.Run] reports errors in the configuration and in registration.
 func NewWorker(client *Client, cfg WorkerConfig) *Worker {
@@ -98,10 +102,7 @@ func NewWorker(client *Client, cfg WorkerConfig) *Worker {
 	if client != nil && client.forWorkers != nil {
 		w.client = client.forWorkers
 	}
-	w.local = cfg.Logger
-	if w.local == nil {
-		w.local = slog.New(slog.DiscardHandler)
-	}
+	taskLogger := cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	if client != nil && client.supervisor != nil {
 		labels := map[string]string{}
 		maps.Copy(labels, client.workerLabels)
@@ -109,11 +110,27 @@ func NewWorker(client *Client, cfg WorkerConfig) *Worker {
 		cfg.Labels, cfg.Logger = labels, cmp.Or(cfg.Logger, client.log)
 	}
 	w.cfg, w.errs = cfg.withDefaults()
+	cfg = w.cfg
+	w.workerHandle = private.New(&worker.Worker{
+		Name: cfg.Name, Version: cfg.Version, Labels: cfg.Labels,
+		Queues: cfg.Queues, Slots: cfg.Slots, Strict: cfg.Strict, Prefetch: cfg.Prefetch,
+		LeaseTTL: cfg.LeaseTTL, DrainTimeout: cfg.DrainTimeout, ExitWhenStuck: cfg.ExitWhenStuck,
+		Logger: cfg.Logger, TaskLogger: taskLogger, TaskLog: cfg.TaskLog,
+		Tasks: map[string]*worker.Task{}, Catalog: w.catalog, Signals: declaredSignals.JSON,
+		Client: workerClient{w.client, w.app}, Errors: workerErrors{}, Owner: w,
+	})
 	return w
 }
 
-// slotsMax limits a worker's slots and prefetched tasks together.
-const slotsMax = 10_000
+// ownerOf returns the worker that runs an attempt.
+func ownerOf(a *worker.Attempt) *Worker { return a.Worker().Owner.(*Worker) }
+
+const (
+	// NoPrefetch is the value of WorkerConfig.Prefetch that disables prefetching.
+	NoPrefetch = -1
+
+	prefetchDefault = 2048 // per queue; more does not help (docs/decisions/streams-and-prefetch.md)
+)
 
 func (cfg WorkerConfig) withDefaults() (WorkerConfig, []error) {
 	var errs []error
@@ -152,7 +169,7 @@ func (cfg WorkerConfig) withDefaults() (WorkerConfig, []error) {
 	if cfg.Prefetch == 0 {
 		cfg.Prefetch = prefetchDefault
 	}
-	if cfg.Prefetch < NoPrefetch || cfg.Prefetch > slotsMax {
+	if cfg.Prefetch < NoPrefetch || cfg.Prefetch > worker.MaxSlots {
 		errs = append(errs, fmt.Errorf("Prefetch %d is neither NoPrefetch nor between 1 and 10,000", cfg.Prefetch))
 	}
 	if cfg.LeaseTTL == 0 {
@@ -198,14 +215,22 @@ func (w *Worker) Register(units ...Registrable) {
 			case core.run == nil || have == core:
 			case have != nil && have.bound != core.bound:
 				if core.bound {
-					w.tasks[core.name] = core
+					w.add(core)
 				}
 			case have != nil:
 				w.errs = append(w.errs, fmt.Errorf("%s: task %s is registered twice with different functions, from %s and %s", at, core.name, have.at, core.at))
 			default:
-				w.tasks[core.name] = core
+				w.add(core)
 			}
 		}
+	}
+}
+
+func (w *Worker) add(core *taskCore) {
+	w.tasks[core.name] = core
+	private.Of(w).Tasks[core.name] = &worker.Task{
+		Run: w.intercept(core.run), Input: core.in, Types: core.types, Defaults: core.announced(),
+		Function: core.function, Strict: core.strict,
 	}
 }
 
@@ -245,11 +270,8 @@ func (w *Worker) Run(ctx context.Context) error {
 }
 
 func (w *Worker) serve(ctx context.Context) error {
-	s := newSession(ctx, w)
-	w.session.Store(s)
 	defer w.startChores(ctx)()
-	defer w.parked.Close()
-	if err := s.run(ctx); err != nil {
+	if err := private.Of(w).Run(ctx); err != nil {
 		return fmt.Errorf("sdk: worker %s: %w", w.cfg.Name, err)
 	}
 	return nil
@@ -270,6 +292,7 @@ func (w *Worker) checkQueues() {
 		})
 	}
 	w.cfg.Queues = maps.Clone(w.cfg.Queues)
+	private.Of(w).Queues = w.cfg.Queues
 	for _, queue := range slices.Sorted(maps.Keys(missing)) {
 		switch {
 		case !w.cfg.AllQueues:
@@ -368,4 +391,52 @@ func (w *Worker) repeat(ctx context.Context, chore *Chore) {
 		case <-time.After(chore.Every):
 		}
 	}
+}
+
+// ErrStuck means that all of a worker's slots for a queue are held by handlers that ignore their
+// timeout or cancellation. See [Worker.Healthy] and [WorkerConfig.ExitWhenStuck].
+var ErrStuck = sdkerr.ErrStuck
+
+// Healthy is for liveness probes. It returns an error that matches [ErrStuck] while stuck handlers
+// hold all slots of one of the worker's queues, and otherwise nil. It ignores the connection to the
+// cluster, which a restart would not repair.
+func (w *Worker) Healthy() error { return private.Of(w).Healthy() }
+
+// Metrics returns a Prometheus handler for the worker's metrics: its connection state and slots,
+// and for each task the running attempts, outcomes and durations. Serve it on its own path:
+//
+//	http.Handle("GET /metrics/worker", worker.Metrics())
+//
+// docs/metrics.md lists the metrics. They are collected from the start of Run and remain available
+// after it returns.
+func (w *Worker) Metrics() http.Handler {
+	return http.HandlerFunc(func(to http.ResponseWriter, _ *http.Request) {
+		to.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
+		private.Of(w).WriteMetrics(to)
+	})
+}
+
+// catalog describes what was passed to Register. Workflows come first, because they take precedence
+// over tasks when names or room are short.
+func (w *Worker) catalog() []*apiv1.Workflow {
+	var workflows, tasks []*apiv1.Workflow
+	seen := map[string]bool{} // graphs
+	var dataExample func(reflect.Type) string
+	if linkedData != nil {
+		dataExample = linkedData.ExampleOf
+	}
+	for _, u := range w.units {
+		example := jsontype.Example(u.definition().inputType(), dataExample)
+		switch def := u.definition().(type) {
+		case *taskDef:
+			tasks = append(tasks, &apiv1.Workflow{Name: def.core.name, Task: true, Example: example})
+		case *workflowDef:
+			graph, options, err := linkedClients{}.Describe(u, nil)
+			if err == nil && !seen[string(graph)] {
+				seen[string(graph)] = true
+				workflows = append(workflows, &apiv1.Workflow{Name: def.name, Graph: graph, Options: options, Example: example})
+			}
+		}
+	}
+	return slices.Concat(workflows, tasks)
 }

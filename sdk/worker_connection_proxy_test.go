@@ -47,19 +47,3 @@ func TestWorker_ReconnectsMoreSlowlyWhileAProxyRefuses(t *testing.T) {
 		})
 	}
 }
-
-// Single errors add no pause. A cluster that returns from an outage renews the lease, which a pause
-// of more than a heartbeat could miss.
-func TestWorker_LimitsThePauseForAProxy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const beat = 100 * time.Millisecond
-		c := &connector{session: &session{beat: beat}}
-		c.session.outage.begins(func(error) {})
-		for _, want := range []time.Duration{0, beat} {
-			if got := c.refusalPause(http.StatusTooManyRequests); got != want {
-				t.Errorf("the pause is %v, want %v", got, want)
-			}
-			time.Sleep(time.Second)
-		}
-	})
-}

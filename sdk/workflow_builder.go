@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
 
 // builder collects the steps of one workflow while its build function runs, on one goroutine. It
@@ -63,7 +64,7 @@ func (b *builder) warn(at, message string) {
 		b.fail(at, "%s", message)
 		return
 	}
-	warnOnce(slog.Default(), at, "fanfold: "+message, "at", at, "workflow", b.name)
+	warn.Once(slog.Default(), at, "fanfold: "+message, "at", at, "workflow", b.name)
 }
 
 func (b *builder) failAll(at string, errs []error) {

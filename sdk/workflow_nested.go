@@ -9,6 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // inline copies a finished workflow's steps into the builder of the given value, so that a nested
@@ -356,7 +357,7 @@ func (p Plan[Out]) plannedTasks() []*taskCore { return p.tasks }
 func checkPlan(ctx context.Context, p planner, serial uint64) {
 	for _, core := range p.plannedTasks() {
 		if core.serial > serial && core.run != nil {
-			attemptOf(ctx, "Expand").warn("a task of a plan was declared inside the planning handler: workers run the handler that they "+
+			worker.AttemptOf(ctx, "Expand").WarnOfMistake("a task of a plan was declared inside the planning handler: workers run the handler that they "+
 				"have registered under its name, not this one; pass values through the task's input", "planned", core.name, "declared", core.at)
 			return
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/selector"
+	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
 
 // Pair is the result of [Zip].
@@ -87,7 +88,7 @@ func selectorOf[T, F any](field func(*T) *F) selector.Func {
 func resolveField(field selector.Func, encoded bool, at string) (selector.Field, error) {
 	f, err := field.Resolve(encoded)
 	if err == nil && f.Doubt != nil {
-		warnOnce(slog.Default(), at, "fanfold: the cluster may not find a selected field: return it from a task instead", "at", at, "error", f.Doubt)
+		warn.Once(slog.Default(), at, "fanfold: the cluster may not find a selected field: return it from a task instead", "at", at, "error", f.Doubt)
 	}
 	return f, err
 }
@@ -329,7 +330,7 @@ func (c *taskCore) partitionType(pointer string) *dag.As {
 	}
 	t, err := selector.Lookup(c.in, pointer)
 	if err != nil { // other submitters may send more than the type declares
-		warnOnce(slog.Default(), c.name+pointer, "fanfold: PartitionBy finds no fairness key in the task's input type",
+		warn.Once(slog.Default(), c.name+pointer, "fanfold: PartitionBy finds no fairness key in the task's input type",
 			"task", c.name, "declared", c.at, "pointer", pointer, "error", err)
 	}
 	return t
@@ -378,7 +379,7 @@ func encodeGraph(g *dag.Graph) (*dag.Graph, []byte, error) {
 	if plainErr != nil {
 		return nil, nil, wording.Error(err)
 	}
-	warnOnce(slog.Default(), g.Name, "fanfold: a workflow is too large to carry its Go types, so its conditions compare raw JSON",
+	warn.Once(slog.Default(), g.Name, "fanfold: a workflow is too large to carry its Go types, so its conditions compare raw JSON",
 		"workflow", g.Name, "error", err)
 	return checked, plain, nil
 }

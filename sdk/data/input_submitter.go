@@ -19,6 +19,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // Workers may have an outdated copy of a local input. Inputs that only they have must work too, so a
@@ -92,7 +93,7 @@ func (linkedData) SummarizeInputs(ctx context.Context, input any) string {
 func countDiffering(ctx context.Context, source sourceSpec, found [][]listedFile) (n int64) {
 	jsontype.Visit(source, func(t Stored) { n = max(n, t.Counters.InputsDiffering) })
 	var submitted map[uint64]summary
-	if json.Unmarshal([]byte(linked.Attempts.InputSummary(ctx)), &submitted) != nil {
+	if json.Unmarshal([]byte(worker.AttemptOf(ctx, "Headers").Assignment().Headers[worker.SummaryHeader]), &submitted) != nil {
 		return n
 	}
 	for i, in := range source.Inputs {

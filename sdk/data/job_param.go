@@ -192,7 +192,7 @@ func (p *param) get(ctx context.Context) (any, error) {
 func (t *taskParams) noticeError(p *param, err error) {
 	text := "a mapper or reducer has ignored the error of Get: " + err.Error()
 	notice.In(t.ctx).At("parameter "+p.name).About(mapreduce.Parameter, p.name, text, 0)
-	if !linked.Attempts.IsPermanent(err) {
+	if !linked.Functions.IsPermanent(err) {
 		t.unavailable.Store(true)
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // Table is the result of a [MapReduce]: key-value rows in files of the store. The value itself is a
@@ -139,7 +139,7 @@ func (t *Stored) remove(ctx context.Context) error {
 	}
 	var caller mapreduce.Caller
 	log := slog.Default()
-	if linked.Attempts.InTask(ctx) {
+	if worker.InTask(ctx) {
 		caller = taskCluster
 		log = sdk.Log(ctx)
 	}

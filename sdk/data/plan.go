@@ -52,7 +52,7 @@ func (p *program) prepare(ctx context.Context, in planInput) ([]split, error) {
 		return p.plan(ctx, in.sourceSpec)
 	}
 	scans, err := p.listScans(ctx, in.List, in.Order)
-	if linked.Attempts.IsPermanent(err) || (err == nil && scans == nil) { // the step "plan" reports such an error
+	if linked.Functions.IsPermanent(err) || (err == nil && scans == nil) { // the step "plan" reports such an error
 		return []split{}, nil
 	}
 	return scans, err

@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/combine"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // run is the result of a map task: one file with all its records, sorted within each bucket.
@@ -153,7 +153,7 @@ type mapOutput interface {
 // current record, which may have another key, since records are combined in batches.
 func locateCombinerPanic(ctx context.Context, keys *codec.Codec, out mapOutput) {
 	if key, ok := out.Combining(); ok {
-		linked.Attempts.LocatePanic(ctx, cmp.Or(describeStoredKey(keys, key), "the combiner"))
+		worker.LocatePanic(ctx, cmp.Or(describeStoredKey(keys, key), "the combiner"))
 	}
 }
 
@@ -288,7 +288,7 @@ func (m *mapping) feed(ctx context.Context, from *reader) error {
 	returned := false
 	defer func() {
 		if !returned {
-			linked.Attempts.LocatePanic(ctx, from.location(lineBudget))
+			worker.LocatePanic(ctx, from.location(lineBudget))
 		}
 	}()
 	err := m.records(ctx, from, from.piece.Side)

@@ -17,7 +17,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // reduceOutput is the result of a reduce task.
@@ -225,7 +225,7 @@ func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program, larg
 		returned := false
 		defer func() {
 			if !returned {
-				linked.Attempts.LocatePanic(ctx, describeKey(g.read.key))
+				worker.LocatePanic(ctx, describeKey(g.read.key))
 			}
 		}()
 		err := reduceBucket(m, w)

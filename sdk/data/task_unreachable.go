@@ -6,6 +6,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // ownTask declares one of this package's tasks. Unlike a user's handler, it can start again at any
@@ -18,7 +19,7 @@ func ownTask[In, Out any](name string, run func(context.Context, In) (Out, error
 }
 
 func runReleasable(ctx context.Context, run func(context.Context) error) error {
-	if !linked.Attempts.MayRelease(ctx) {
+	if !worker.MayRelease(ctx) {
 		return run(ctx)
 	}
 	ctx, stop := store.WithRelease(ctx)

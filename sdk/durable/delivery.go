@@ -14,6 +14,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // receipt is the recorded result of sending a message.
@@ -116,7 +117,7 @@ func (r receipt) key(ctx context.Context) string {
 // earlierReceipt returns what the running step has sent before a rewind, or nil. A request that was
 // rejected has had no effect.
 func earlierReceipt(ctx context.Context) (r *receipt, rejected bool, err error) {
-	doc, err := linked.Functions.ReadReceipt(ctx)
+	doc, err := worker.ReadReceipt(ctx)
 	if err != nil {
 		return nil, false, err
 	}

@@ -11,6 +11,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // Define declares a durable function. The result is a task: submit it, schedule it, register it with a
@@ -254,7 +255,7 @@ func Continue[In any](ctx context.Context, in In) error { return continueAsNew(c
 
 func continueAsNew(ctx context.Context, typ, in any) error {
 	x := executionOf(ctx, "Continue")
-	t, want := reflect.TypeOf(typ).Elem(), linked.Functions.InputType(ctx)
+	t, want := reflect.TypeOf(typ).Elem(), worker.AttemptOf(ctx, "Continue").Task().Input
 	if !t.AssignableTo(want) {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("Continue got a %v, and the function's input is a %v", t, want)})
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
 // Config configures a [Node]. The zero value of each field selects its default.
@@ -216,7 +217,7 @@ func (n *Node) supervise(ctx context.Context, worker *sdk.Worker, run func(conte
 	defer context.AfterFunc(n.working, cancel)()
 	// A handler that outlasts Run keeps its lease only for as long as there is a node.
 	if n.isEmbedded() {
-		context.AfterFunc(n.life, func() { linked.Workers.Abandon(worker) })
+		context.AfterFunc(n.life, func() { private.Of(worker).Abandon() })
 	}
 	err := run(ctx)
 	return cmp.Or(n.failure(), err)

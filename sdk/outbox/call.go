@@ -9,7 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/internal/dbcommit"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // A transaction that loses against another one is repeated. Contention that outlasts these limits
@@ -53,7 +53,11 @@ func (c *call[Tx]) enter(ctx context.Context) (err error) {
 	if c.db.err != nil {
 		return c.db.err
 	}
-	if c.task, err = linked.Attempts.Committer(ctx); err != nil {
+	attempt, ok := worker.Find(ctx)
+	if !ok {
+		return sdk.Permanent(fmt.Errorf("%w: the context is not that of a task", sdk.ErrInvalid))
+	}
+	if c.task, err = attempt.Committer(ctx); err != nil {
 		return err
 	}
 	// A nested call would wait for the lock of the outer one until that times out, and then commit

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 	"github.com/fanfold/fanfold/sdk/outbox/internal/fields"
 )
 
@@ -127,7 +128,7 @@ func (c *compensateCall[Out, Tx]) checkNoChange(ctx context.Context, tx driverTx
 		return nil
 	}
 	// A compensation that was stuck can outlive its job, and so the record.
-	known, err := linked.Attempts.KnowsJob(ctx, c.job)
+	known, err := worker.KnowsJob(ctx, c.job)
 	if err != nil || known {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 	"github.com/fanfold/fanfold/sdk/outbox/internal/fields"
 )
 
@@ -108,7 +109,7 @@ func (c *transactCall[In, Out, Tx]) prepare() (err error) {
 	if lost := append(lossy.Unexported(in), lossy.Unexported(out)...); len(lost) > 0 {
 		return invalid(`JSON encoding loses %s: export it, or tag it json:"-"`, strings.Join(lost, ", "))
 	}
-	if linked.Attempts.HasExternal(out) {
+	if linked.Functions.HasExternal(out) {
 		return invalid("the result type %v refers to external data, which could be deleted before the record", out)
 	}
 	if c.sum, err = fields.Sum(c.in); err != nil {
@@ -213,7 +214,7 @@ func (c *transactCall[In, Out, Tx]) encode(ctx context.Context, out Out) ([]byte
 	if c.out, err = decodeResult[Out](ctx, doc); err != nil {
 		return nil, sdk.Permanent(err)
 	}
-	return linked.Attempts.Seal(ctx, doc)
+	return worker.Seal(ctx, doc)
 }
 
 func decodeResult[Out any](ctx context.Context, doc []byte) (out Out, err error) {

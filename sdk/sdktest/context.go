@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/advice"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
 // ContextOption configures [Context].
@@ -58,5 +58,5 @@ func Context(t testing.TB, opts ...ContextOption) context.Context {
 	}
 	logger := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	worker := sdk.NewWorker(NewClient(t), sdk.WorkerConfig{Name: cmp.Or(info.Worker, "test"), Logger: logger})
-	return linked.Workers.Context(advice.With(ctx, advisorOf(t, warnerOf(t))), worker, task)
+	return private.Of(worker).Context(advice.With(ctx, advisorOf(t, warnerOf(t))), task)
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // This file injects the fault drain.
@@ -186,7 +186,7 @@ func (c *drainContext) drain() {
 		if c.Context.Err() != nil { // a drain would turn the timeout of a step into a release
 			return
 		}
-		c.landed = linked.Attempts.Drain(c.Context)
+		c.landed = worker.AttemptOf(c.Context, "Drain").Drain()
 		if !c.landed {
 			return
 		}

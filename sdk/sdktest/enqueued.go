@@ -16,8 +16,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // recorders maps each client of NewClient to its *recorder, until its test ends.
@@ -80,7 +80,7 @@ func Enqueued[In, Out any](t testing.TB, client *sdk.Client, unit sdk.Submittabl
 			continue
 		}
 		s := Submission[In]{ID: job.GetId(), Key: job.GetKey(), Partition: job.GetOptions().GetPartition(),
-			Headers: link.OwnHeaders(job.GetOptions().GetHeaders())}
+			Headers: worker.OwnHeaders(job.GetOptions().GetHeaders())}
 		if len(g.Steps) > 0 {
 			s.Queue = cmp.Or(g.Steps[0].Options.Queue, "default")
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 var errInjected = errors.New("sdktest: injected fault")
@@ -66,7 +66,7 @@ type placeKey struct{}
 func (h *harness) inject(ctx context.Context, host string, where place, next replay.StepFunc) ([]byte, error) {
 	p := h.script.plan
 	where.lastAttempt = sdk.LastAttempt(ctx)
-	where.atMostOnce = linked.Attempts.AtMostOnce(ctx)
+	where.atMostOnce = worker.AttemptOf(ctx, "AtMostOnce").Assignment().AtMostOnce
 	run := func(ctx context.Context) ([]byte, error) {
 		p.noteRun(workOf(ctx, where))
 		return next(context.WithValue(ctx, placeKey{}, where))
@@ -119,7 +119,7 @@ func (h *harness) stall(ctx context.Context, host string, f fault, run replay.St
 	// would have stopped only the attempts that must not overlap.
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
-	if linked.Attempts.Exclusive(ctx) {
+	if worker.AttemptOf(ctx, "IsExclusive").IsExclusive() {
 		cancel(sdk.ErrLeaseLost)
 		h.script.plan.noteStallInSaga(f.path)
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // The manual's terabyte has 4,096 splits, and 256 reducers that share the 5,500 reads a second of
@@ -52,7 +52,7 @@ func init() {
 			step := path.Base(sdk.Info(ctx).Step)
 			fmt.Println("began", step)
 			result, err := next(ctx, input)
-			_, released := errors.AsType[*link.UnreachableError](err)
+			_, released := errors.AsType[*worker.UnreachableError](err)
 			switch {
 			case ctx.Err() != nil:
 				fmt.Println("overtaken", step)

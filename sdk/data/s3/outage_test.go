@@ -16,7 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	blobs "github.com/fanfold/fanfold/sdk/data/internal/store"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // route stands for the network and the store, so that a test can run in virtual time.
@@ -66,7 +66,7 @@ func releasedAfter(t *testing.T, s *store) time.Duration {
 		_, _ = io.Copy(io.Discard, body)
 		must(t, body.Close())
 	}
-	if released, ok := errors.AsType[*link.UnreachableError](blobs.ReleaseOf(ctx).Err()); ok {
+	if released, ok := errors.AsType[*worker.UnreachableError](blobs.ReleaseOf(ctx).Err()); ok {
 		return released.Waited.Truncate(briefWait)
 	}
 	return 0

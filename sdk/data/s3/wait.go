@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	blobs "github.com/fanfold/fanfold/sdk/data/internal/store"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // A reducer makes thousands of requests, and one that gives up discards all that the task has read.
@@ -129,7 +129,7 @@ type waitLog struct {
 }
 
 func (l *waitLog) note(ctx context.Context, bucket string, failed *requestError) {
-	inTask := linked.Attempts.InTask(ctx)
+	inTask := worker.InTask(ctx)
 	job := ""
 	if inTask {
 		job = sdk.Info(ctx).Job

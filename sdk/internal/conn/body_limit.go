@@ -163,3 +163,6 @@ func (b *bodyLimit) takeRepeat() bool {
 	b.repeatsLeft--
 	return b.repeatsLeft >= 0
 }
+
+// MaxRequest keeps a request below the 1 MiB that stock proxies accept.
+const MaxRequest = 900 << 10

@@ -22,8 +22,6 @@ type Functions[Registrable, Callee, SubmitOption, AnyOption any] interface {
 	// by name. They have no cluster, and are for a replay.DryRun.
 	ForDryRun(units []Registrable) (map[string]Function, error)
 
-	// InputType returns the input type of the running task.
-	InputType(ctx context.Context) reflect.Type
 	// EncodeValue encodes a value of the type t that the running job will hold. what names the
 	// value in an error.
 	EncodeValue(ctx context.Context, what string, t reflect.Type, v any) ([]byte, error)
@@ -51,8 +49,10 @@ type Functions[Registrable, Callee, SubmitOption, AnyOption any] interface {
 	// LinkToQuestion creates a link for a question of the running function, and returns its URL. link
 	// is an *sdk.Link[any], and typ a nil pointer to the type of its answers.
 	LinkToQuestion(ctx context.Context, name string, question *apiv1.QuestionRef, typ, link any) (string, error)
-	// ReadReceipt returns the document of apiv1.JournalRef.receipt for the running step.
-	ReadReceipt(ctx context.Context) ([]byte, error)
+	// IsPermanent reports whether an error wraps one from sdk.Permanent.
+	IsPermanent(err error) bool
+	// HasExternal reports whether values of a type can hold an sdk.External.
+	HasExternal(t reflect.Type) bool
 	// Refusal returns the *sdk.APIError for a recorded rejection of Send.
 	Refusal(code, message string) error
 }

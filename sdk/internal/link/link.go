@@ -4,7 +4,6 @@
 //	Interface    Implementation         Callers
 //	[Clients]    sdk/internal_link.go   outbox, embedded, sdktest, snapshot
 //	[Workers]    sdk/internal_link.go   data, embedded, sdktest
-//	[Attempts]   sdk/internal_link.go   data, outbox, sdktest
 //	[Functions]  sdk/function_link.go   durable, sdktest
 //	[Data]       sdk/data/input_submitter.go  sdk
 //
@@ -17,7 +16,6 @@ package link
 type SDK[Client, Worker, Registrable, Callee, SubmitOption, AnyOption any] struct {
 	Clients   Clients[Client, Registrable, SubmitOption]
 	Workers   Workers[Client, Worker, Registrable]
-	Attempts  Attempts
 	Functions Functions[Registrable, Callee, SubmitOption, AnyOption]
 	SetData   func(Data[Client])
 }

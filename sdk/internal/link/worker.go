@@ -1,22 +1,11 @@
 package link
 
-import (
-	"context"
-
-	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-)
+import "context"
 
 // Workers controls the workers of packages embedded and sdktest, and the tasks of package data.
 type Workers[Client, Worker, Registrable any] interface {
 	// Supervise puts the future workers of a client under a supervisor, and gives them labels.
 	Supervise(c Client, s Supervisor[Worker], labels map[string]string)
-	// SetIsolated tells a worker whether it is cut off from a running cluster, which a real worker
-	// cannot know. It then stops all its tasks when its lease runs out.
-	SetIsolated(w Worker, isolated bool)
-	// Abandon ends the session of a worker whose Run has returned, as the end of its process would.
-	Abandon(w Worker)
-	// Context returns a handler's context for an attempt on a worker that is not running.
-	Context(ctx context.Context, w Worker, task *apiv1.Assignment) context.Context
 	// Tasks lists the tasks of a unit, so that they can be registered one by one.
 	Tasks(unit Registrable) []Task[Registrable]
 	// Wrap makes a new *sdk.Task call around for each attempt. run decodes the input, calls the

@@ -14,11 +14,10 @@ type implementations = link.SDK[*sdk.Client, *sdk.Worker, sdk.Registrable, sdk.C
 // when the program starts. Package sdk is imported, so it has been initialized.
 var all = link.Registered.(implementations)
 
-// The implementations of [link.Clients], [link.Workers], [link.Attempts] and [link.Functions].
+// The implementations of [link.Clients], [link.Workers] and [link.Functions].
 var (
 	Clients   = all.Clients
 	Workers   = all.Workers
-	Attempts  = all.Attempts
 	Functions = all.Functions
 )
 

@@ -87,7 +87,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 const (
@@ -120,7 +120,7 @@ func In(ctx context.Context) *Set {
 	if s, ok := ctx.Value(contextKey{}).(*Set); ok {
 		return s
 	}
-	if linked.Attempts.InTask(ctx) {
+	if worker.InTask(ctx) {
 		return &Set{log: sdk.Log(ctx)}
 	}
 	return &Set{log: slog.Default()}

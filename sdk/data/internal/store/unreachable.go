@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // cleanupTimeout is how long the cleanup of a released task waits for its store.
@@ -34,7 +34,7 @@ func ReleaseOf(ctx context.Context) *Release {
 // Trigger cancels the task, so that all its requests end together. waited is how long the request
 // that failed with err has waited.
 func (r *Release) Trigger(err error, waited time.Duration) {
-	r.cancel(&link.UnreachableError{Err: err, Waited: waited})
+	r.cancel(&worker.UnreachableError{Err: err, Waited: waited})
 }
 
 // Err returns what the task must return if it has been released, and otherwise nil. r may be nil.
@@ -42,7 +42,7 @@ func (r *Release) Err() error {
 	if r == nil {
 		return nil
 	}
-	if cause, ok := context.Cause(r.ctx).(*link.UnreachableError); ok {
+	if cause, ok := context.Cause(r.ctx).(*worker.UnreachableError); ok {
 		return cause
 	}
 	return nil

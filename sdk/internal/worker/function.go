@@ -1,0 +1,416 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
+	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
+	"github.com/fanfold/fanfold/sdk/internal/warn"
+)
+
+// This file connects durable functions, which package replay runs, to attempts and the work stream.
+
+// isFunction reports whether the attempt runs a durable function, whose timeouts apply to each step.
+func (a *Attempt) isFunction() bool {
+	task := a.Task()
+	return task != nil && task.Function
+}
+
+// functionAttempt is an attempt of a durable function. It implements replay.Host.
+type functionAttempt struct {
+	*Attempt
+	sequence  uint64 // of the latest write
+	replaying atomic.Bool
+	inWrites  atomic.Int64 // nanoseconds
+	recorded  atomic.Bool  // it has added an entry, which has reset the count of attempts
+
+	// How the attempt has ended, whatever an interceptor makes of its error.
+	suspended  atomic.Bool // the cluster has ended the lease
+	stale      atomic.Bool // the lease is not valid, so the attempt is released
+	failedStep *apiv1.JournalRecord
+	held       *replay.HeldError
+
+	step      atomic.Pointer[replay.RunningStep]
+	begun     atomic.Pointer[replay.RunningStep] // the latest step with an effect, until it is recorded
+	stepTimer *time.Timer                        // reports a step that takes a while
+}
+
+// ErrSuspended is what interceptors see of an attempt whose function waits. Like a snooze, it is no
+// failure.
+var ErrSuspended error = suspendedError{}
+
+type suspendedError struct{}
+
+func (suspendedError) Error() string { return "the function is suspended" }
+
+// Postponed reports that the attempt does not count as a failure. Package otel asks for it.
+func (suspendedError) Postponed() bool { return true }
+
+// RunFunction runs one attempt of the durable function h.
+func RunFunction(ctx context.Context, input []byte, h Handler) ([]byte, error) {
+	a := AttemptOf(ctx, "a durable function")
+	f := &functionAttempt{Attempt: a}
+	a.function.Store(f)
+	o := replay.Run(ctx, f, &a.session.worker.parked, input, h)
+	f.failedStep = o.Step
+	f.held, _ = o.Err.(*replay.HeldError)
+	if f.held != nil && errors.Is(f.held.Err, replay.ErrMessageChanged) {
+		f.begun.Store(nil) // nothing was sent
+	}
+	switch {
+	case f.held != nil && !replay.IsDry(ctx):
+		warn.Once(a.session.log, a.msg.Kind, "a function does not fit, and its job is held; further jobs are not logged",
+			"task", a.msg.Kind, "job", a.msg.Job, "reason", f.held.Error(), "stack", f.Describe(f.held.Err).Error.Stack)
+	case o.Suspended:
+		f.suspended.Store(true)
+		return nil, ErrSuspended
+	case o.Final:
+		return nil, a.Worker().Errors.Permanent(o.Err)
+	}
+	return o.Result, o.Err
+}
+
+// MessageWaits is the type of the error that ends an attempt whose message must wait at a limit.
+const MessageWaits = "fanfold.MessageWaits"
+
+// failureOf completes the failure of a function's attempt with the step that has caused it.
+func (f *functionAttempt) failureOf(failure *apiv1.Failure) {
+	if (!failure.Snooze && failure.RateLimitedMs == 0) || failure.Error.GetType() == MessageWaits {
+		failure.Step = f.failedStep
+	}
+}
+
+// addBegun completes a report with the step that a strict function leaves unrecorded, so that no other code
+// takes its place.
+func (f *functionAttempt) addBegun(r *apiv1.Report) {
+	if step := f.begun.Load(); step != nil && r != nil && f.Strict() {
+		r.Begun = step.Proto()
+	}
+}
+
+// heldFailure is the report that holds a job. An older cluster sees a snooze.
+func (f *functionAttempt) heldFailure() *apiv1.Failure {
+	return &apiv1.Failure{Error: f.Describe(f.held.Err).Error, Snooze: true, RetryAfterMs: 5000, HeldAt: f.held.Entry}
+}
+
+func (f *functionAttempt) HasReplies() bool { return f.replies.newest.Load() != nil }
+
+func (f *functionAttempt) TakeReplies() []*apiv1.Reply { return f.takeReplies() }
+
+func (f *functionAttempt) Key() string { return f.key() }
+
+func (f *functionAttempt) SetReplaying(on bool) { f.replaying.Store(on) }
+
+func (f *functionAttempt) Describe(err error) *apiv1.Failure { return f.Worker().describe(err) }
+
+func (f *functionAttempt) Unseal(doc []byte) ([]byte, error) {
+	return f.session.client.Unseal(doc)
+}
+
+func (f *functionAttempt) Strict() bool { return f.Task().Strict }
+
+func (f *functionAttempt) ClusterVersion() uint32 { return f.session.clusterVersion.Load() }
+
+func (f *functionAttempt) Warn(text string, deviation bool) {
+	if deviation {
+		defer f.replaying.Store(f.replaying.Swap(false))
+		f.WarnOfMistake("the function departs from its journal and continues; durable.Define would hold the job", "reason", text)
+		return
+	}
+	warn.Once(f.session.log, f.msg.Kind, text, "task", f.msg.Kind, "job", f.msg.Job)
+}
+
+func (f *functionAttempt) WarnOfCall(text, call, job string) {
+	defer f.replaying.Store(f.replaying.Swap(false))
+	f.WarnOfMistake(text, "call", call, "child", job)
+}
+
+// reportStepAfter is how long a step runs before the leader is told of it. Quick steps thus cost no
+// message.
+const reportStepAfter = 200 * time.Millisecond
+
+func (f *functionAttempt) SetStep(step *replay.RunningStep) {
+	f.step.Store(step)
+	if step != nil && !step.Pure {
+		f.begun.Store(step)
+	}
+	switch {
+	case f.stepTimer == nil:
+		f.stepTimer = time.AfterFunc(reportStepAfter, f.reportStep)
+	case step != nil:
+		f.stepTimer.Reset(reportStepAfter)
+	case !f.stepTimer.Stop():
+		f.reportStep()
+	}
+}
+
+func (f *functionAttempt) reportStep() {
+	s := f.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.runs(f.Attempt) {
+		return
+	}
+	p := f.copyProgress()
+	p.Step = nil
+	if step := f.step.Load(); step != nil {
+		p.Step = step.Proto()
+	}
+	s.progress[f.fence], f.progress, s.logs.due = p, p, true
+	s.wakeUp()
+}
+
+func (f *functionAttempt) Panicked(value any, stack []byte) error {
+	return f.Worker().Errors.Panicked(value, stack)
+}
+
+func (f *functionAttempt) Store(doc []byte) (*apiv1.Value, error) {
+	doc, err := f.session.client.Seal(doc)
+	if err != nil {
+		return nil, err
+	}
+	v, err := f.value(doc)
+	if errors.Is(err, sdkerr.ErrTooLarge) {
+		err = fmt.Errorf("%w: %w", replay.ErrRejected, err)
+	}
+	return v, err
+}
+
+func (f *functionAttempt) List(q *apiv1.ListJournalRequest) (page *apiv1.ListJournalResponse, err error) {
+	c := f.session.client
+	q.Id, q.Namespace, q.Step = f.msg.Job, c.Namespace(), f.msg.Step
+	err = c.CallForTask(f.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.ListJournal(ctx, q)
+		if err == nil {
+			page = res
+		}
+		return err
+	})
+	return page, err
+}
+
+func (f *functionAttempt) Read(number uint64) ([]byte, error) {
+	what := &apiv1.ReadValueRequest_Journal{Journal: &apiv1.JournalRef{Step: f.msg.Step, Number: number}}
+	return f.session.client.ReadValue(f.ctx, &apiv1.ReadValueRequest{Id: f.msg.Job, What: what})
+}
+
+func (f *functionAttempt) ReadInput(job string) ([]byte, error) {
+	doc, err := f.session.client.ReadValue(f.ctx, &apiv1.ReadValueRequest{Id: job, What: &apiv1.ReadValueRequest_Input{Input: true}})
+	if errors.Is(err, sdkerr.ErrNotFound) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	return f.Unseal(doc)
+}
+
+func (f *functionAttempt) Publish(view string, doc []byte, onlyIfUnset bool) {
+	if w := f.session.worker; onlyIfUnset && !w.viewsDenied.Load() {
+		has, denied := w.Client.HasView(f.ctx, f.msg.Job, view)
+		w.viewsDenied.Store(denied)
+		if has {
+			return
+		}
+	}
+	if err := f.TellJob(f.ctx, &apiv1.TellJobRequest{Show: view, Value: doc}); err != nil && f.ctx.Err() == nil {
+		f.WarnOfMistake("a view was not published", "view", view, "error", err)
+	}
+}
+
+var errNoJournals = errors.New("the cluster's leader does not support durable functions: upgrade the cluster")
+
+// repairedMessage marks the refusal with which the cluster ends a lease at a repaired entry, which
+// it has recorded. The refusal has no code of its own.
+const repairedMessage = "was repaired at this entry"
+
+// Write does not give up when the attempt's context ends: a step that has run should be recorded,
+// and only the cluster can tell whether it still may be.
+func (f *functionAttempt) Write(w *apiv1.JournalWrite) (yield bool, err error) {
+	s := f.session
+	f.sequence++
+	w.Fence, w.Task, w.Sequence = f.msg.Fence, f.msg.Task, f.sequence
+	pending, started := &journalWrite{attempt: f.Attempt, msg: w, answered: make(chan struct{})}, time.Now()
+	if !s.queueWrite(pending) {
+		return false, errNoJournals
+	}
+	select {
+	case <-pending.answered:
+		f.inWrites.Add(int64(time.Since(started)))
+	case <-s.over:
+		f.stale.Store(true)
+		return false, sdkerr.ErrDraining
+	}
+	switch ack := pending.ack; {
+	case ack.Accepted:
+		if len(w.Records) > 0 {
+			f.progressed()
+		}
+		return ack.Paused || pending.yield, nil
+	case ack.Code == "STALE" || ack.Code == "CANCELED":
+		f.stale.Store(true)
+		f.suspended.Store(ack.Paused || strings.Contains(ack.Message, repairedMessage))
+		return false, f.Worker().Errors.Rejection(ack.Code, ack.Message)
+	case ack.Code == "INVALID" || ack.Code == "TOO_LARGE":
+		return false, fmt.Errorf("%w: %s", replay.ErrRejected, ack.Message)
+	default:
+		return false, f.Worker().Errors.Rejection(ack.Code, ack.Message)
+	}
+}
+
+// progressed does what the cluster has done for a new entry: the next step starts afresh.
+func (f *functionAttempt) progressed() {
+	f.recorded.Store(true)
+	f.begun.Store(nil)
+	if f.hardTimeout != nil {
+		f.hardTimeout.Reset(time.Duration(f.msg.HardTimeoutMs) * time.Millisecond)
+	}
+}
+
+// Counts returns the number of the attempt, and how often the task has lost its worker. For a
+// function, both refer to its current step.
+func (a *Attempt) Counts() (attempt, crashes int) {
+	if f := a.function.Load(); f != nil && f.recorded.Load() {
+		return 1, 0
+	}
+	return int(a.msg.Attempt), int(a.msg.Crashes)
+}
+
+// timeInWrites returns how long an attempt has waited for its journal writes.
+func (a *Attempt) timeInWrites() time.Duration {
+	if f := a.function.Load(); f != nil {
+		return time.Duration(f.inWrites.Load())
+	}
+	return 0
+}
+
+// journalWrite is a write for which a function waits. Until answered is closed, session.mu guards
+// the fields after it.
+type journalWrite struct {
+	attempt  *Attempt
+	msg      *apiv1.JournalWrite
+	answered chan struct{}
+	lent     bool // see session.lend
+	ack      *apiv1.Ack
+	yield    bool // the function must give up its attempt; see answerWrite
+}
+
+// answerWrite lets the function of an acknowledged write continue. Precondition: mu is held.
+func (s *session) answerWrite(w *journalWrite, withoutSlot bool) {
+	// A lease that has already run out would not stop a function that has just become exclusive.
+	w.yield = withoutSlot || s.draining || (w.attempt.compensated && s.leaseOver())
+	close(w.answered)
+}
+
+// journalQueue holds a session's unanswered writes, as the session holds its reports. Guarded by
+// session.mu.
+type journalQueue struct {
+	supported      bool // by the leader
+	all            map[fence]*journalWrite
+	waiting, later []*apiv1.JournalWrite
+}
+
+func (s *session) queueWrite(w *journalWrite) (ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q := &s.journals
+	if !q.supported {
+		return false
+	}
+	if q.all == nil {
+		q.all = make(map[fence]*journalWrite)
+	}
+	q.all[w.attempt.fence], q.waiting = w, append(q.waiting, w.msg)
+	// The leader marks only the next assignment, and the step to compensate may run in this one.
+	if slices.ContainsFunc(w.msg.Records, replay.IsCompensation) {
+		w.attempt.compensated = true
+	}
+	if w.msg.StepTimeoutMs == 0 { // without its slot, the function would have to repeat this write
+		s.lend(w)
+	}
+	s.wakeUp()
+	return true
+}
+
+// resendWrites queues all writes for a new stream. Precondition: mu is held.
+func (s *session) resendWrites(supported bool) {
+	q := &s.journals
+	q.supported, q.waiting, q.later = supported, nil, nil
+	for f, w := range q.all {
+		if supported {
+			if s.oversized[f].write == nil {
+				q.waiting = append(q.waiting, w.msg)
+			}
+			continue
+		}
+		delete(s.oversized, f)
+		delete(q.all, f)
+		w.ack = &apiv1.Ack{Code: "CONFLICT", Message: errNoJournals.Error()}
+		s.reclaim(w)
+	}
+}
+
+// maxWriteBytes is the size of the writes after which a message takes no more of them.
+const maxWriteBytes = 256 << 10
+
+// takeWrites moves as many waiting writes to m as fit. Each follows the log lines of its attempt,
+// because it may end the lease. It returns their size. Precondition: mu is held.
+func (s *session) takeWrites(m *apiv1.WorkRequest) (size int) {
+	q := &s.journals
+	n := 0
+	for most := s.reportsPerMessage(); n < len(q.waiting) && n < most && size < maxWriteBytes; n++ {
+		w := q.waiting[n]
+		size += w.SizeVT()
+		if !w.Suspend && w.NextInput == nil {
+			continue
+		}
+		if b := s.logs.take(fenceOf(w.Fence)); b != nil {
+			m.Logs, size = append(m.Logs, b.msg), size+b.size
+		}
+	}
+	if n > 0 {
+		m.JournalWrites, q.waiting = q.waiting[:n:n], q.waiting[n:]
+	}
+	return size
+}
+
+// acknowledgeWrite handles the response to a write. Precondition: mu is held.
+func (s *session) acknowledgeWrite(ack *apiv1.Ack) {
+	q, f := &s.journals, fenceOf(ack.Fence)
+	switch w := q.all[f]; {
+	case w == nil || w.msg.Sequence != ack.JournalWrite: // it was sent twice
+	case ack.Code == "AGAIN": // its log entry had no work budget left
+		q.waiting = append(q.waiting, w.msg)
+		s.wakeUp()
+	case !ack.Accepted && isTransient(ack.Code):
+		q.later = append(q.later, w.msg)
+	default:
+		delete(q.all, f)
+		w.ack = ack
+		s.reclaim(w)
+	}
+}
+
+// ReadReceipt returns the document of apiv1.JournalRef.receipt for the running step.
+func ReadReceipt(ctx context.Context) ([]byte, error) {
+	a := AttemptOf(ctx, "Send")
+	if !a.msg.Journal.GetHasReceipts() {
+		return []byte("null"), nil
+	}
+	running, _ := replay.StepOf(ctx)
+	ref := &apiv1.JournalRef{Step: a.msg.Step, Receipt: running.ReceiptName()}
+	c := a.session.client
+	what := &apiv1.ReadValueRequest_Journal{Journal: ref}
+	doc, err := c.ReadValue(ctx, &apiv1.ReadValueRequest{Id: a.msg.Job, What: what})
+	if err != nil {
+		return nil, err
+	}
+	return c.Unseal(doc)
+}

@@ -1,0 +1,147 @@
+package worker
+
+import (
+	"slices"
+
+	"github.com/oklog/ulid/v2"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
+)
+
+// A proxy with a low body limit can reject a single report or journal write. The work is done, and
+// the limit may be raised, so the worker sets that one aside and sends the others. Each heartbeat
+// tries only the smallest, because a proxy may block a client that causes many errors.
+
+// oversized is a report or a journal write that is set aside until it is answered.
+type oversized struct {
+	report *apiv1.Report
+	write  *apiv1.JournalWrite
+	size   int
+}
+
+// setAside takes the only report or journal write out of a message that is too large. A report
+// of several items is queued again as one report for each.
+func (s *session) setAside(m *apiv1.WorkRequest) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, w := range m.JournalWrites {
+		f := fenceOf(w.Fence)
+		if pending := s.journals.all[f]; pending != nil && pending.msg == w {
+			s.oversized[f] = oversized{write: w, size: w.SizeVT()}
+			s.warnOversized(w.Task)
+		}
+	}
+	for _, r := range m.Reports {
+		s.setReportAside(r)
+	}
+	m.Reports, m.JournalWrites = nil, nil
+}
+
+// Precondition: mu is held.
+func (s *session) setReportAside(r *apiv1.Report) {
+	f := fenceOf(r.Fence)
+	if s.reports[f] != r {
+		return
+	}
+	delete(s.finalLogs, f) // they went ahead of the report
+	if r.Items != nil {
+		delete(s.reports, f)
+		s.splitReport(r)
+		return
+	}
+	s.oversized[f] = oversized{report: r, size: r.SizeVT()}
+	s.warnOversized(r.Task)
+}
+
+// Without this warning, the job would seem to hang in its task.
+func (s *session) warnOversized(task *apiv1.Task) {
+	if !s.client.IsTransferWarningDue() {
+		return
+	}
+	s.log.Warn("a result cannot be delivered; still retrying", "job", jobOfTask(task), "error", wire.ErrBodyTooLarge)
+}
+
+// warnOfUnrecorded names the steps of a dropped write, whose effects the cluster will not know of.
+func (s *session) warnOfUnrecorded(w *apiv1.JournalWrite) {
+	for _, r := range w.Records {
+		if r.Kind != "step" {
+			continue
+		}
+		s.log.Warn("a step has run, but is not recorded: if the job continues, the step may run again; "+
+			"otherwise its effect stays, unless durable.CompensateWithKey came before the step",
+			"job", jobOfTask(w.Task), "step", r.Name, "error", wire.ErrBodyTooLarge)
+	}
+}
+
+// warnOfOversizedWrites is for a drain that ends before they could be sent.
+func (s *session) warnOfOversizedWrites() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, o := range s.oversized {
+		if o.write != nil {
+			s.warnOfUnrecorded(o.write)
+		}
+	}
+}
+
+func jobOfTask(task *apiv1.Task) string {
+	var job ulid.ULID
+	copy(job[:], task.GetJob())
+	return job.String()
+}
+
+// retryOversized queues the smallest of what was set aside. Precondition: mu is held.
+func (s *session) retryOversized() {
+	var next oversized
+	for _, o := range s.oversized {
+		if next.size == 0 || o.size < next.size {
+			next = o
+		}
+	}
+	switch q := &s.journals; {
+	case next.report != nil && !slices.Contains(s.waiting, next.report):
+		s.waiting = append(s.waiting, next.report)
+	case next.write != nil && !slices.Contains(q.waiting, next.write):
+		q.waiting = append(q.waiting, next.write)
+	}
+}
+
+// noteAnswered tries the next one at once if the answered one had been set aside. Precondition: mu
+// is held.
+func (s *session) noteAnswered(ack *apiv1.Ack) {
+	f := fenceOf(ack.Fence)
+	if o, ok := s.oversized[f]; ok && o.write.GetSequence() == ack.JournalWrite {
+		delete(s.oversized, f)
+		s.retryOversized()
+		s.wakeUp()
+	}
+}
+
+// dropOversized frees the slot of a revoked attempt. Its work has run, so it ends like one whose
+// upload was given up. Precondition: mu is held.
+func (s *session) dropOversized(f fence) {
+	o := s.oversized[f]
+	delete(s.oversized, f)
+	switch {
+	case o.report != nil:
+		s.post(f, lostLease(o.report.Fence, o.report.Task))
+	case o.write != nil:
+		s.warnOfUnrecorded(o.write)
+		s.acknowledgeWrite(&apiv1.Ack{
+			Fence: o.write.Fence, JournalWrite: o.write.Sequence, Code: "STALE", Message: "the attempt has ended",
+		})
+	}
+}
+
+// divideLog returns a log that is too large as smaller ones. A single line is dropped.
+func divideLog(l *apiv1.TaskLog) []*apiv1.TaskLog {
+	first := &apiv1.TaskLog{Fence: l.Fence, Task: l.Task, Dropped: l.Dropped}
+	if len(l.Lines) == 1 {
+		first.Dropped++
+		return []*apiv1.TaskLog{first}
+	}
+	half := len(l.Lines) / 2
+	first.Lines = l.Lines[:half]
+	return []*apiv1.TaskLog{first, {Fence: l.Fence, Task: l.Task, Lines: l.Lines[half:]}}
+}
