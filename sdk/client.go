@@ -24,7 +24,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
 	"github.com/fanfold/fanfold/sdk/internal/follow"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/streams"
 )
 
@@ -84,6 +84,10 @@ const defaultTimeout = 30 * time.Second
 // has ever responded, a call without a deadline fails after 2.5 s, and a call with a deadline logs
 // a warning at that point.
 type Client struct {
+	//lint:ignore U1000 private.StaticOf uses it
+	packageHandle
+	clientHandle
+
 	cfg       ClientConfig
 	firstURL  string // of cfg.Addresses[0]
 	secure    bool   // cfg.Certificates is in use
@@ -102,7 +106,7 @@ type Client struct {
 	transferWarnings transferWarnings
 	// forWorkers carries cfg.WorkerToken, if that differs from cfg.Token. Otherwise it is nil.
 	forWorkers *Client
-	supervisor link.Supervisor[*Worker] // nil unless package embedded has created the client
+	supervisor supervisor // nil unless package embedded has created the client
 	// workerLabels are those that the supervisor adds to each worker.
 	workerLabels map[string]string
 	advisor      advice.Advisor // nil unless package sdktest has created the client
@@ -173,6 +177,7 @@ func newClient(cfg ClientConfig, urls []string, folder *certs.Folder) *Client {
 		cfg: cfg, firstURL: urls[0], secure: folder != nil, http: cfg.HTTPClient, log: cfg.Logger,
 		stubs: map[string]apiv1connect.FanfoldClient{}, bases: map[apiv1connect.FanfoldClient]string{},
 	}
+	c.clientHandle = private.New(clientInternals{c})
 	c.life, c.end = context.WithCancelCause(context.Background())
 	c.reach = &reachability{nodes: cfg.Addresses}
 	c.connections = conn.NewLifetime()

@@ -25,7 +25,10 @@ import (
 // or a wrong token, may pass.
 var finalCodes = []string{"NOT_FOUND", "CONFLICT", "EXISTS", "INVALID"}
 
-func (linkedFunctions) Send(
+// Send sends a signal or request from a step, and returns the ID of a request. If q has no
+// name, to is a submission, and the ID is that of its job. It waits at a limit for at most
+// timeout, unless that is 0.
+func (internals) Send(
 	ctx context.Context, to Callee, q *apiv1.SendSignalRequest, timeout time.Duration,
 ) (id string, err error) {
 	c := ClientOf(ctx)
@@ -67,11 +70,13 @@ func (linkedFunctions) Send(
 	return id, err
 }
 
-func (linkedFunctions) Refusal(code, message string) error {
+// Refusal returns the *APIError for a recorded rejection of Send.
+func (internals) Refusal(code, message string) error {
 	return apiError(&apiv1.ErrorInfo{Code: code, Message: message})
 }
 
-func (linkedFunctions) JobOptions(to Callee) []byte {
+// JobOptions encodes the options of the job that a callee from OrStart would start.
+func (internals) JobOptions(to Callee) []byte {
 	var s submitSettings
 	for _, o := range to.(*starter).opts {
 		o.submitOption(&s)

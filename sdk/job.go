@@ -57,7 +57,7 @@ type Job[Out any] struct {
 	id       string
 	client   *Client
 	existing bool
-	hasData  bool // see link.CheckResult
+	hasData  bool // see dataHooks.CheckResult
 }
 
 // jobHandle is a Job without its type parameter. A pointer to it converts to any *Job.
@@ -65,7 +65,7 @@ type jobHandle struct {
 	id       string
 	client   *Client
 	existing bool
-	hasData  bool // see link.CheckResult
+	hasData  bool // see dataHooks.CheckResult
 }
 
 // ID returns the job's ID, a ULID.

@@ -302,12 +302,12 @@ func (s *Signal[T]) Link(ctx context.Context, c *Client, job string, l Link[T]) 
 	return c.createLink(ctx, s.name, job, (*T)(nil), &untyped, nil)
 }
 
-func (linkedClients) FirstURL(c *Client) string { return c.firstURL }
-
-func (linkedFunctions) LinkToQuestion(
-	ctx context.Context, name string, question *apiv1.QuestionRef, typ, link any,
+// LinkToQuestion creates a link for a question of the running function, and returns its URL. typ is
+// a nil pointer to the type of its answers.
+func (internals) LinkToQuestion(
+	ctx context.Context, name string, question *apiv1.QuestionRef, typ any, link *Link[any],
 ) (address string, err error) {
-	return ClientOf(ctx).createLink(ctx, name, Info(ctx).Job, typ, link.(*Link[any]), question)
+	return ClientOf(ctx).createLink(ctx, name, Info(ctx).Job, typ, link, question)
 }
 
 // createLink creates a link for a question, or for the named signal if question is nil.

@@ -42,10 +42,10 @@ func submit(ctx context.Context, c *Client, u definition, in any, opts []SubmitO
 
 // withSummary adds the option that sends a summary of the local files in the inputs, if there are any.
 func withSummary(ctx context.Context, opts []SubmitOption, inputs any) []SubmitOption {
-	if linkedData == nil {
+	if dataPackage == nil {
 		return opts
 	}
-	summary := linkedData.SummarizeInputs(ctx, inputs)
+	summary := dataPackage.SummarizeInputs(ctx, inputs)
 	return append(slices.Clip(opts), submitFunc(func(s *submitSettings) { s.summary = summary }))
 }
 

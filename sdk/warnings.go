@@ -238,7 +238,7 @@ func isStoreProblem(reason string) bool {
 // mayRunMapReduce reports whether a step has the name of one that calls mappers or reducers. Those
 // are deterministic, so their first failure usually foretells the job's, minutes later.
 func mayRunMapReduce(step string) bool {
-	importsData := linkedData != nil
+	importsData := dataPackage != nil
 	return importsData && slices.Contains([]string{"scan", "plan", "map", "reduce"}, path.Base(step))
 }
 

@@ -117,7 +117,7 @@ func NewWorker(client *Client, cfg WorkerConfig) *Worker {
 		LeaseTTL: cfg.LeaseTTL, DrainTimeout: cfg.DrainTimeout, ExitWhenStuck: cfg.ExitWhenStuck,
 		Logger: cfg.Logger, TaskLogger: taskLogger, TaskLog: cfg.TaskLog,
 		Tasks: map[string]*worker.Task{}, Catalog: w.catalog, Signals: declaredSignals.JSON,
-		Client: workerClient{w.client, w.app}, Errors: workerErrors{}, Owner: w,
+		Client: workerClient{clientInternals{w.client}, w.app}, Errors: workerErrors{}, Owner: w,
 	})
 	return w
 }
@@ -422,8 +422,8 @@ func (w *Worker) catalog() []*apiv1.Workflow {
 	var workflows, tasks []*apiv1.Workflow
 	seen := map[string]bool{} // graphs
 	var dataExample func(reflect.Type) string
-	if linkedData != nil {
-		dataExample = linkedData.ExampleOf
+	if dataPackage != nil {
+		dataExample = dataPackage.ExampleOf
 	}
 	for _, u := range w.units {
 		example := jsontype.Example(u.definition().inputType(), dataExample)
@@ -431,7 +431,7 @@ func (w *Worker) catalog() []*apiv1.Workflow {
 		case *taskDef:
 			tasks = append(tasks, &apiv1.Workflow{Name: def.core.name, Task: true, Example: example})
 		case *workflowDef:
-			graph, options, err := linkedClients{}.Describe(u, nil)
+			graph, options, err := internals{}.Describe(u, nil)
 			if err == nil && !seen[string(graph)] {
 				seen[string(graph)] = true
 				workflows = append(workflows, &apiv1.Workflow{Name: def.name, Graph: graph, Options: options, Example: example})

@@ -1,7 +1,6 @@
 package sdk
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -14,18 +13,21 @@ import (
 
 // workerClient implements worker.Client, which documents its methods.
 type workerClient struct {
-	*Client
+	clientInternals
 	app *Client // that of the handlers
 }
 
-func (c workerClient) Namespace() string                     { return c.cfg.Namespace }
-func (c workerClient) Router() *conn.Router                  { return c.router }
-func (c workerClient) Stability() *conn.Stability            { return &c.stability }
-func (c workerClient) Unreachable() error                    { return c.reach.err() }
-func (c workerClient) IsTransferWarningDue() bool            { return c.transferWarnings.isDue() }
-func (c workerClient) Seal(doc []byte) ([]byte, error)       { return c.seal(doc) }
+func (c workerClient) Router() *conn.Router { return c.router }
+
+func (c workerClient) Stability() *conn.Stability { return &c.stability }
+
+func (c workerClient) Unreachable() error { return c.reach.err() }
+
+func (c workerClient) IsTransferWarningDue() bool { return c.transferWarnings.isDue() }
+
+func (c workerClient) Seal(doc []byte) ([]byte, error) { return c.seal(doc) }
+
 func (c workerClient) SealWhole(list []byte) ([]byte, error) { return c.sealWhole(list) }
-func (c workerClient) Unseal(doc []byte) ([]byte, error)     { return c.unseal(doc) }
 
 func (c workerClient) UntilClosed(ctx context.Context) (context.Context, context.CancelFunc) {
 	return c.untilClosed(ctx)
@@ -58,18 +60,9 @@ func (c workerClient) CallForTask(ctx context.Context, call worker.Call) error {
 	return c.retry(ctx, taskCall, call)
 }
 
-func (c workerClient) KnownJobs(ctx context.Context, q *apiv1.KnownJobsRequest) (*KnownJobs, error) {
-	q.Namespace = cmp.Or(q.Namespace, c.cfg.Namespace)
-	return c.knownJobs(ctx, q)
-}
-
 func (c workerClient) HasView(ctx context.Context, job, view string) (has, denied bool) {
 	at, err := c.readView(ctx, view, job, new(any))
 	return !at.IsZero(), isDenied(err)
-}
-
-func (c workerClient) ReadValue(ctx context.Context, q *apiv1.ReadValueRequest) ([]byte, error) {
-	return c.readAll(ctx, q)
 }
 
 func (c workerClient) Upload(ctx context.Context, doc []byte, wanted func() bool) (*apiv1.Value, error) {
@@ -84,7 +77,9 @@ func (c workerClient) NoteRetriedUpload(began time.Time, err error) {
 type workerErrors struct{}
 
 func (workerErrors) Describe(err error) *apiv1.Failure { return describe(err) }
-func (workerErrors) Permanent(err error) error         { return Permanent(err) }
+
+func (workerErrors) Permanent(err error) error { return Permanent(err) }
+
 func (workerErrors) Panicked(value any, stack []byte) error {
 	return &PanicError{Value: value, Stack: stack}
 }

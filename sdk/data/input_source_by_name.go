@@ -13,7 +13,7 @@ import (
 
 // A caller that starts a job by name writes its Source as JSON, and may leave out the format.
 
-func (linkedData) ExampleOf(t reflect.Type) string {
+func (hooks) ExampleOf(t reflect.Type) string {
 	if t.ConvertibleTo(reflect.TypeFor[sourceSpec]()) {
 		return mapreduce.SourceExample
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
@@ -34,10 +34,12 @@ const (
 	checkTimeout = 2 * time.Second
 )
 
-// linkedData implements link.Data.
-type linkedData struct{}
+// hooks implements what package sdk needs from this one, which it documents as dataHooks.
+type hooks struct{}
 
-func init() { linked.SetData(linkedData{}) }
+var sdkInternals = private.StaticOf[sdk.Client]()
+
+func init() { sdkInternals.SetData(hooks{}) }
 
 // summary describes the files that match a pattern.
 type summary struct {
@@ -63,7 +65,7 @@ func summarize(files []Entry) summary {
 
 // SummarizeInputs returns the summaries of the local inputs that this machine has, by the hash of
 // their patterns, or "".
-func (linkedData) SummarizeInputs(ctx context.Context, input any) string {
+func (hooks) SummarizeInputs(ctx context.Context, input any) string {
 	timeout := checkTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline)/10)
@@ -125,7 +127,7 @@ func machineOf(path string) (name string) {
 	return name
 }
 
-func (linkedData) CheckResult(
+func (hooks) CheckResult(
 	ctx context.Context, client *sdk.Client, log *slog.Logger, job string, result any, hasData bool,
 ) {
 	if files, ok := result.(*[]File); ok && len(*files) > 0 && (*files)[0].Machine != "" {

@@ -16,7 +16,6 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 // Param is a parameter of mappers and reducers, also known as a side input or broadcast variable.
@@ -192,7 +191,7 @@ func (p *param) get(ctx context.Context) (any, error) {
 func (t *taskParams) noticeError(p *param, err error) {
 	text := "a mapper or reducer has ignored the error of Get: " + err.Error()
 	notice.In(t.ctx).At("parameter "+p.name).About(mapreduce.Parameter, p.name, text, 0)
-	if !linked.Functions.IsPermanent(err) {
+	if !sdkInternals.IsPermanent(err) {
 		t.unavailable.Store(true)
 	}
 }

@@ -9,16 +9,16 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
-func init() {
-	linked.StreamingExport = addStreamingExport
-	linked.RemoveSuccess = removeSuccess
-}
+// streamingExport has the functions for package streamexport, which finds them through [Pipeline].
+type streamingExport struct{}
 
-// removeSuccess implements streamexport.RemoveSuccess.
-func removeSuccess(ctx context.Context, folder string) error {
+type exportHandle = private.Static[streamingExport]
+
+// RemoveSuccess implements streamexport.RemoveSuccess.
+func (streamingExport) RemoveSuccess(ctx context.Context, folder string) error {
 	owner, done := claim.OfProcess()
 	defer done()
 	o := &output{layout: export.AsLines, process: &owner}
@@ -29,9 +29,8 @@ func removeSuccess(ctx context.Context, folder string) error {
 	return d.RemoveSuccess(ctx, o.layout.Beside(""))
 }
 
-// addStreamingExport adds the steps that export the table of a Streaming job; see package
-// streamexport.
-func addStreamingExport(
+// AddSteps adds the steps that export the table of a Streaming job.
+func (streamingExport) AddSteps(
 	name, layout string, copySlow bool,
 	table sdk.Ref[Stored], folder, probe sdk.Ref[string], earlier sdk.Ref[[]string],
 ) sdk.Ref[[]File] {

@@ -50,6 +50,9 @@ type Pipeline struct {
 	Descending []int
 	// Separator is the byte between fields. The default is a tab.
 	Separator byte
+
+	//lint:ignore U1000 private.StaticOf uses it
+	exportHandle
 }
 
 // Process describes one run of a mapper, combiner or reducer of the low-level [Pipeline].

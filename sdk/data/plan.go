@@ -9,7 +9,6 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 // split is the input of a map task.
@@ -52,7 +51,7 @@ func (p *program) prepare(ctx context.Context, in planInput) ([]split, error) {
 		return p.plan(ctx, in.sourceSpec)
 	}
 	scans, err := p.listScans(ctx, in.List, in.Order)
-	if linked.Functions.IsPermanent(err) || (err == nil && scans == nil) { // the step "plan" reports such an error
+	if sdkInternals.IsPermanent(err) || (err == nil && scans == nil) { // the step "plan" reports such an error
 		return []split{}, nil
 	}
 	return scans, err

@@ -5,7 +5,6 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
@@ -14,7 +13,7 @@ import (
 func ownTask[In, Out any](name string, run func(context.Context, In) (Out, error)) *sdk.Task[In, Out] {
 	task := sdk.NewTask(name, run)
 	// Wrapping run would miss the requests of Stored.KeepFor, before and after it.
-	linked.Workers.Wrap(task, runReleasable)
+	sdkInternals.Wrap(task, runReleasable)
 	return task
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -179,7 +178,7 @@ func (q *question) sendLink(ctx context.Context, to recipient, ifClosed error) e
 		if q.invalid != nil {
 			return nil, sdk.Permanent(q.invalid)
 		}
-		url, err := linked.Functions.LinkToQuestion(ctx, q.name, ref, q.typ, &link)
+		url, err := sdkInternals.LinkToQuestion(ctx, q.name, ref, q.typ, &link)
 		switch {
 		case errors.Is(err, sdk.ErrConflict):
 			return "not sent: the question is closed", ifClosed

@@ -12,8 +12,6 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/journalcopy"
-	"github.com/fanfold/fanfold/sdk/internal/link"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -140,13 +138,13 @@ func hasJournal(s *apiv1.StepStatus) bool {
 }
 
 type checker struct {
-	functions map[string]link.Function
+	functions map[string]replay.Function
 	mu        sync.Mutex // guards report
 	report    Report
 }
 
 func newChecker(units []sdk.Registrable) (*checker, error) {
-	functions, err := linked.Functions.ForDryRun(units)
+	functions, err := sdkInternals.ForDryRun(units)
 	if err == nil && len(functions) == 0 {
 		err = errors.New("no durable function with a body was given")
 	}

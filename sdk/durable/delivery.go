@@ -12,7 +12,6 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
@@ -74,7 +73,7 @@ func (d delivery) run(ctx context.Context) (receipt, error) {
 	sum := d.x.SumOfMessage(doc)
 	for range maxUnrecorded {
 		q := &apiv1.SendSignalRequest{Name: d.signal, Value: r.Value, Key: r.key(ctx), Request: d.request, Sum: sum}
-		if r.ID, err = linked.Functions.Send(ctx, d.to, q, d.timeout); !errors.Is(err, replay.ErrMessageChanged) {
+		if r.ID, err = sdkInternals.Send(ctx, d.to, q, d.timeout); !errors.Is(err, replay.ErrMessageChanged) {
 			break
 		}
 		if !d.x.MayResend() {
@@ -101,7 +100,7 @@ func (d delivery) options() []byte {
 	if d.signal != "" {
 		return nil
 	}
-	return digest(string(linked.Functions.JobOptions(d.to)))
+	return digest(string(sdkInternals.JobOptions(d.to)))
 }
 
 // key returns the idempotency key of the running step's message.

@@ -9,10 +9,13 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
+
+// sdkInternals has the functions that package sdk hides from applications.
+var sdkInternals = private.StaticOf[sdk.Client]()
 
 // Define declares a durable function. The result is a task: submit it, schedule it, register it with a
 // worker, or use it as a step of a workflow. Register the tasks that it calls too.
@@ -26,14 +29,14 @@ import (
 func Define[In, Out any](name string, fn sdk.Func[In, Out], opts ...sdk.TaskOption) *sdk.Task[In, Out] {
 	requireBody(name, fn != nil)
 	t := sdk.NewTask(name, fn, opts...)
-	linked.Functions.Define(t, true)
+	sdkInternals.Define(t, true)
 	return t
 }
 
 // Declare is [Define] without a body, which [sdk.Task.Bind] supplies.
 func Declare[In, Out any](name string, opts ...sdk.TaskOption) *sdk.Task[In, Out] {
 	t := sdk.Declare[In, Out](name, opts...)
-	linked.Functions.Define(t, true)
+	sdkInternals.Define(t, true)
 	return t
 }
 
@@ -62,7 +65,7 @@ func Declare[In, Out any](name string, opts ...sdk.TaskOption) *sdk.Task[In, Out
 func New[In, Out any](name string, fn sdk.Func[In, Out], opts ...sdk.TaskOption) *sdk.Task[In, Out] {
 	requireBody(name, fn != nil)
 	t := sdk.NewTask(name, fn, opts...)
-	linked.Functions.Define(t, false)
+	sdkInternals.Define(t, false)
 	return t
 }
 
@@ -110,14 +113,14 @@ func executionOf(ctx context.Context, what string) *replay.Execution {
 func decoder(ctx context.Context, what string, into any) replay.Decoder {
 	return func(doc []byte) error {
 		replay.Of(ctx).CheckFields(what, doc, reflect.TypeOf(into).Elem())
-		return linked.Functions.DecodeValue(ctx, what, doc, into)
+		return sdkInternals.DecodeValue(ctx, what, doc, into)
 	}
 }
 
 // Sleep waits for at least d, which may be up to ten years. The timer starts once, and survives
 // restarts.
 func Sleep(ctx context.Context, d time.Duration) {
-	linked.Functions.CheckUnit("durable.Sleep", d)
+	sdkInternals.CheckUnit("durable.Sleep", d)
 	executionOf(ctx, "Sleep").Sleep(d)
 }
 
@@ -170,7 +173,7 @@ var ErrTimeout = errors.New("timed out")
 //
 // To learn the sender, to reply to a request or to wait for several things, use [Next].
 func Receive[T any](ctx context.Context, signal *sdk.Signal[T], timeout time.Duration) (T, error) {
-	linked.Functions.CheckUnit("durable.Receive", timeout)
+	sdkInternals.CheckUnit("durable.Receive", timeout)
 	var r sdk.Received[T]
 	x := executionOf(ctx, "Receive")
 	if watch := x.Advice(); watch != nil && timeout > 0 {
@@ -235,7 +238,7 @@ func describeCompensation(
 	ctx context.Context, task sdk.Registrable, name string, in any,
 ) (*apiv1.JournalRecord, *replay.Input) {
 	x := executionOf(ctx, "Compensate")
-	r, input, err := linked.Functions.DescribeCall(ctx, task, in, nil)
+	r, input, err := sdkInternals.DescribeCall(ctx, task, in, nil)
 	if err != nil {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("compensation %s: %v", name, err)})
 	}
@@ -259,7 +262,7 @@ func continueAsNew(ctx context.Context, typ, in any) error {
 	if !t.AssignableTo(want) {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("Continue got a %v, and the function's input is a %v", t, want)})
 	}
-	doc, err := linked.Functions.EncodeValue(ctx, "input", want, in)
+	doc, err := sdkInternals.EncodeValue(ctx, "input", want, in)
 	if err != nil {
 		x.Fail(err)
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -73,7 +72,7 @@ func Start[In, Out any](ctx context.Context, u sdk.Unit[In, Out], in In, opts ..
 
 func start(ctx context.Context, unit sdk.Registrable, name string, in any, opts []sdk.SubmitOption) *replay.Entry {
 	x := executionOf(ctx, "Start")
-	r, input, err := linked.Functions.DescribeCall(ctx, unit, in, opts)
+	r, input, err := sdkInternals.DescribeCall(ctx, unit, in, opts)
 	if err != nil {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("call %s: %v", name, err)})
 	}
@@ -82,7 +81,7 @@ func start(ctx context.Context, unit sdk.Registrable, name string, in any, opts 
 
 // After starts a timer, for [First]. Its future finishes after d.
 func After(ctx context.Context, d time.Duration) *Future[struct{}] {
-	linked.Functions.CheckUnit("durable.After", d)
+	sdkInternals.CheckUnit("durable.After", d)
 	return newFuture[struct{}](executionOf(ctx, "After").After(d), "")
 }
 

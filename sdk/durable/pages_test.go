@@ -13,13 +13,13 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/durable"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/invariants"
 )
 
 func TestPages_CompensateEachEntryOnce(t *testing.T) {
 	testrun.Slow(t)
-	linked.SkipInvariantChecks = true
-	t.Cleanup(func() { linked.SkipInvariantChecks = false })
+	invariants.Skip = true
+	t.Cleanup(func() { invariants.Skip = false })
 	const people, frozen = 1_050, 7 // the frozen account is on the second page
 	inWorld(t, func(w *world) {
 		var thawed atomic.Bool

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -35,7 +34,7 @@ func Send[T any](ctx context.Context, signal *sdk.Signal[T], to sdk.Callee, v T)
 // [sdk.Request.Call]. A timeout of 0 means none. When it expires, the error matches [ErrTimeout], and
 // the request stays with its recipient.
 func Request[In, Out any](ctx context.Context, r *sdk.Request[In, Out], to sdk.Callee, in In, timeout time.Duration) (Out, error) {
-	linked.Functions.CheckUnit("durable.Request", timeout)
+	sdkInternals.CheckUnit("durable.Request", timeout)
 	var out Out
 	m := message{step: "request " + r.Name(), signal: r.Name(), request: true, to: to, typ: reflect.TypeFor[In](), value: in}
 	m.timeout = timeout
@@ -63,8 +62,8 @@ type message struct {
 func (m message) send(ctx context.Context) (id string, err error) {
 	x := executionOf(ctx, m.step)
 	x.RequireUpgrade(m.step)
-	input, err := linked.Functions.EncodeInput(ctx, m.typ, m.value)
-	address, start, startErr := linked.Functions.Address(ctx, m.to, m.signal)
+	input, err := sdkInternals.EncodeInput(ctx, m.typ, m.value)
+	address, start, startErr := sdkInternals.Address(ctx, m.to, m.signal)
 	if err := errors.Join(err, startErr); err != nil {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("%s: %v", m.step, err)})
 	}
@@ -75,7 +74,7 @@ func (m message) send(ctx context.Context) (id string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		return linked.Functions.EncodeValue(ctx, "result", reflect.TypeFor[receipt](), r)
+		return sdkInternals.EncodeValue(ctx, "result", reflect.TypeFor[receipt](), r)
 	}
 	var sent receipt
 	e := x.Step(ctx, m.step, replay.StepOptions{Differs: d.differs}, run, decoder(ctx, "result", &sent))
@@ -87,7 +86,7 @@ func (m message) send(ctx context.Context) (id string, err error) {
 		return sent.ID, nil
 	}
 	if code, refused := strings.CutPrefix(e.Err.Type, replay.RefusedPrefix); refused {
-		return "", fmt.Errorf("%s: %w", m.step, linked.Functions.Refusal(code, e.Err.Message))
+		return "", fmt.Errorf("%s: %w", m.step, sdkInternals.Refusal(code, e.Err.Message))
 	}
 	return "", &StepError{Step: m.step, Type: e.Err.Type, Message: e.Err.Message, Details: detailsOf(e.Err)}
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/advice"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
@@ -49,7 +48,7 @@ func StepWith[T any](ctx context.Context, name string, fn func(context.Context) 
 func stepOptions(ctx context.Context, name string, opts []sdk.AnyOption) replay.StepOptions {
 	x := executionOf(ctx, "StepWith")
 	x.RequireUpgrade("durable.StepWith")
-	o, err := linked.Functions.StepOptions(opts)
+	o, err := sdkInternals.StepOptions(opts)
 	if err != nil {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("step %s: %v", name, err)})
 	}
@@ -84,7 +83,7 @@ func step(ctx context.Context, name string, opts replay.StepOptions, fn func(con
 		if err != nil {
 			return nil, err
 		}
-		return linked.Functions.EncodeValue(ctx, "result", t, v)
+		return sdkInternals.EncodeValue(ctx, "result", t, v)
 	}
 	e := x.Step(ctx, name, opts, run, decoder(ctx, "result", into)).Err
 	if e == nil {

@@ -25,7 +25,6 @@ import (
 	"github.com/fanfold/fanfold/cluster/authority"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
-	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // listening returns a node with a port, and the configuration of a client for it.
@@ -163,7 +162,7 @@ func TestConnect_CloseWaitsForTasksAndLeavesTheClusterRunning(t *testing.T) {
 	<-started
 	// With the label, a restart of the host would take the tasks of this worker, which is alive.
 	view := host.node.Machine().View()
-	if sessions := must(view.Sessions()); len(sessions) != 1 || sessions[0].Labels[link.EmbeddedLabel] != "" {
+	if sessions := must(view.Sessions()); len(sessions) != 1 || sessions[0].Labels["fanfold.embedded"] != "" {
 		t.Errorf("the sessions are %+v", sessions)
 	}
 	view.Close()

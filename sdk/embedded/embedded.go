@@ -27,7 +27,6 @@ import (
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
@@ -92,7 +91,7 @@ type Node struct {
 // With [Config.Connect], Open checks the configuration and returns at once, even if the cluster is
 // down. It leaves dir alone, and logs a warning if that holds a node.
 func Open(dir string, cfg Config) (*Node, error) {
-	cfg.Logger = cmp.Or(cfg.Logger, linked.Clients.DefaultLogger())
+	cfg.Logger = cmp.Or(cfg.Logger, private.StaticOf[sdk.Client]().DefaultLogger())
 	n := &Node{halted: make(chan struct{})}
 	n.life, n.end = context.WithCancelCause(context.Background())
 	n.working, n.stopWork = context.WithCancelCause(n.life)
@@ -113,7 +112,7 @@ func Open(dir string, cfg Config) (*Node, error) {
 func (n *Node) serve(visitors http.RoundTripper, workerLabels map[string]string, logger *slog.Logger) {
 	n.dashboard = withFinalSlash(newProxy(visitors, logger, dashboardTarget))
 	n.links = newProxy(visitors, logger, linkTarget)
-	linked.Workers.Supervise(n.client, n.supervise, workerLabels)
+	private.Of(n.client).Supervise(n.supervise, workerLabels)
 	context.AfterFunc(n.life, n.disconnect)
 }
 
@@ -202,7 +201,7 @@ func (n *Node) failure() error {
 	return nil
 }
 
-// supervise implements link.Supervisor.
+// supervise runs a worker of the node's client by calling run.
 func (n *Node) supervise(ctx context.Context, worker *sdk.Worker, run func(context.Context) error) error {
 	n.mu.Lock()
 	if n.working.Err() != nil {

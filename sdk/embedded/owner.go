@@ -5,14 +5,14 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/wire"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
 // actAsOwner makes a client that has no token present the node's cluster.Config.OwnerSecret. The
 // application holds the node's directory, so a token could not keep it from anything, and the first
 // one would otherwise stop its workers.
 func actAsOwner(client *sdk.Client, secret string) {
-	h := linked.Clients.HTTPClient(client)
+	h := private.Of(client).HTTPClient()
 	h.Transport = ownerTransport{&wire.Bearer{Token: func() string { return secret }, By: h.Transport}}
 }
 

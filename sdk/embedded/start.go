@@ -15,7 +15,6 @@ import (
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 const (
@@ -91,7 +90,7 @@ func (n *Node) takeOver(dir string, cfg Config) error {
 	defer view.Close()
 	sessions, err := view.Sessions()
 	for _, s := range sessions {
-		if s.Labels[link.EmbeddedLabel] != "" {
+		if s.Labels[embeddedLabel] != "" {
 			leader.Expire(s.ID)
 		}
 	}
@@ -125,6 +124,9 @@ func (n *Node) attach(cfg Config) (err error) {
 	if c.Token == "" && c.WorkerToken == "" {
 		actAsOwner(n.client, n.ownerSecret)
 	}
-	n.serve(n.network.transport(), map[string]string{link.EmbeddedLabel: "true"}, cfg.Logger)
+	n.serve(n.network.transport(), map[string]string{embeddedLabel: "true"}, cfg.Logger)
 	return nil
 }
+
+// embeddedLabel marks the workers that share a process with their node.
+const embeddedLabel = "fanfold.embedded"

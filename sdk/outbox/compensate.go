@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 	"github.com/fanfold/fanfold/sdk/outbox/internal/fields"
 )
@@ -137,7 +137,7 @@ func (c *compensateCall[Out, Tx]) checkNoChange(ctx context.Context, tx driverTx
 }
 
 func (c *compensateCall[Out, Tx]) decode(ctx context.Context, recorded change) (result Out, err error) {
-	doc, err := linked.Clients.Unseal(sdk.ClientOf(ctx), recorded.Result)
+	doc, err := private.Of(sdk.ClientOf(ctx)).Unseal(recorded.Result)
 	if err != nil {
 		return result, err // another worker may have the key
 	}

@@ -30,7 +30,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
 // Config configures an [Outbox]. The zero value of each field selects its default.
@@ -69,7 +69,7 @@ func New(client *sdk.Client, cfg Config) (*Outbox, error) {
 	}
 	table := quote(name)
 	return &Outbox{
-		client: client, namespace: linked.Clients.Namespace(client), table: table, index: `"` + m[1] + `_due"`,
+		client: client, namespace: private.Of(client).Namespace(), table: table, index: `"` + m[1] + `_due"`,
 		insert: `INSERT INTO ` + table + ` (id, namespace, name, job) VALUES ($1, $2, $3, $4)`,
 
 		commits: quote(name + "_commits"), commitsIndex: quote(m[1] + "_commits_age"), chores: new(sync.Map),
@@ -135,7 +135,7 @@ func EnqueuePgx[In, Out, Tag any](
 func (o *Outbox) enqueue(
 	ctx context.Context, unit sdk.Registrable, name string, in any, opts []sdk.SubmitOption, insert func(...any) error,
 ) (string, error) {
-	job, err := linked.Clients.Encode(ctx, o.client, unit, in, opts)
+	job, err := private.Of(o.client).Encode(ctx, unit, in, opts)
 	var data []byte
 	if err == nil {
 		data, err = proto.Marshal(job)

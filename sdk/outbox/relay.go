@@ -14,7 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
 // RelayConfig configures [Outbox.Relay]. The zero value of each field selects its default.
@@ -155,7 +155,7 @@ func (r *relay) submit(ctx context.Context, rows []*claimed) (created []string, 
 			jobs, sent = append(jobs, job), append(sent, row)
 		}
 	}
-	for i, outcome := range linked.Clients.Submit(ctx, r.client, jobs) {
+	for i, outcome := range private.Of(r.client).Submit(ctx, jobs) {
 		row := sent[i]
 		if outcome.Err == nil {
 			created = append(created, row.ID)

@@ -12,11 +12,14 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 	"github.com/fanfold/fanfold/sdk/outbox/internal/fields"
 )
+
+// sdkInternals has the functions that package sdk hides from applications.
+var sdkInternals = private.StaticOf[sdk.Client]()
 
 // Transact commits a database change once, however often its task runs. It calls fn in a
 // transaction, and records fn's result under the task's idempotency key ([sdk.Key]) in the same
@@ -109,7 +112,7 @@ func (c *transactCall[In, Out, Tx]) prepare() (err error) {
 	if lost := append(lossy.Unexported(in), lossy.Unexported(out)...); len(lost) > 0 {
 		return invalid(`JSON encoding loses %s: export it, or tag it json:"-"`, strings.Join(lost, ", "))
 	}
-	if linked.Functions.HasExternal(out) {
+	if sdkInternals.HasExternal(out) {
 		return invalid("the result type %v refers to external data, which could be deleted before the record", out)
 	}
 	if c.sum, err = fields.Sum(c.in); err != nil {
@@ -192,7 +195,7 @@ func (c *transactCall[In, Out, Tx]) replay(ctx context.Context, recorded change)
 			"and compensate this job", c.task.Key)
 	}
 	c.warnIfNotFailed(ctx)
-	doc, err := linked.Clients.Unseal(sdk.ClientOf(ctx), recorded.Result)
+	doc, err := private.Of(sdk.ClientOf(ctx)).Unseal(recorded.Result)
 	if err != nil {
 		return c.wrap(err) // another worker may have the key
 	}
@@ -218,6 +221,6 @@ func (c *transactCall[In, Out, Tx]) encode(ctx context.Context, out Out) ([]byte
 }
 
 func decodeResult[Out any](ctx context.Context, doc []byte) (out Out, err error) {
-	err = linked.Functions.DecodeValue(ctx, "result", doc, &out)
+	err = sdkInternals.DecodeValue(ctx, "result", doc, &out)
 	return out, err
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/wire"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
 var (
@@ -62,12 +62,12 @@ func answer(ctx context.Context, client *sdk.Client, url, label string) error {
 }
 
 func loadPage(ctx context.Context, client *sdk.Client, method, path, form string) (string, error) {
-	req, err := http.NewRequestWithContext(ctx, method, linked.Clients.FirstURL(client)+path, strings.NewReader(form))
+	req, err := http.NewRequestWithContext(ctx, method, private.Of(client).FirstURL()+path, strings.NewReader(form))
 	if err != nil {
 		return "", err
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	res, err := linked.Clients.HTTPClient(client).Do(req)
+	res, err := private.Of(client).HTTPClient().Do(req)
 	if err != nil {
 		return "", err
 	}

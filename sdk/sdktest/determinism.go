@@ -11,8 +11,6 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/journalcopy"
-	"github.com/fanfold/fanfold/sdk/internal/link"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -83,7 +81,7 @@ func replayAll(ctx context.Context, units []sdk.Registrable, runs []finishedRun)
 	if len(runs) == 0 {
 		return nil
 	}
-	functions, err := linked.Functions.ForDryRun(units)
+	functions, err := sdkInternals.ForDryRun(units)
 	if err != nil {
 		return err
 	}
@@ -103,7 +101,7 @@ func replayAll(ctx context.Context, units []sdk.Registrable, runs []finishedRun)
 	return nil
 }
 
-func (run finishedRun) replay(ctx context.Context, f link.Function) error {
+func (run finishedRun) replay(ctx context.Context, f replay.Function) error {
 	got, err := run.journal.Replay(ctx, f)
 	want := run.outcome
 	switch _, held := got.Err.(*replay.HeldError); {

@@ -18,7 +18,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
 // A small test's list fits into one node of a fold's tree, so a handler that is not associative
@@ -71,7 +71,7 @@ func (h *harness) completeFolds(ctx context.Context) []*foldSample {
 
 func (h *harness) graphOf(ctx context.Context, job string) (*dag.Graph, error) {
 	request := &apiv1.ReadValueRequest{Id: job, What: &apiv1.ReadValueRequest_Graph{Graph: true}}
-	doc, err := linked.Clients.ReadValue(ctx, h.client, request)
+	doc, err := private.Of(h.client).ReadValue(ctx, request)
 	if err != nil {
 		return nil, err
 	}

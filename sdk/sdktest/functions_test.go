@@ -15,13 +15,13 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/durable"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/invariants"
 )
 
 // largeCluster is NewCluster without the check of the whole state after each log entry.
 func largeCluster(t *testing.T, nodes int) *Cluster {
-	linked.SkipInvariantChecks = true
-	t.Cleanup(func() { linked.SkipInvariantChecks = false })
+	invariants.Skip = true
+	t.Cleanup(func() { invariants.Skip = false })
 	return NewCluster(t, nodes)
 }
 

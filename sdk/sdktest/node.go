@@ -14,7 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/engine"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/invariants"
 	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
 )
 
@@ -70,7 +70,7 @@ func (n *node) config(listener *pipenet.Listener) cluster.Config {
 		DialAPI: func(ctx context.Context, address string) (net.Conn, error) {
 			return n.dial(ctx, address, log)
 		},
-		Logger: n.cluster.log, CheckInvariants: n.cluster.virtual && !linked.SkipInvariantChecks,
+		Logger: n.cluster.log, CheckInvariants: n.cluster.virtual && !invariants.Skip,
 		Exit: func(int) {}, // Run returns the reason
 		// Allow webhooks to the test's own servers.
 		WebhookAllow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")},

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -134,7 +133,7 @@ func (s *script) registrables(unit sdk.Registrable) (all []sdk.Registrable) {
 	}
 	add := func(units []sdk.Registrable, skip func(name string) bool) {
 		for _, u := range units {
-			for _, task := range linked.Workers.Tasks(u) {
+			for _, task := range sdkInternals.Tasks(u) {
 				if task.Unit != nil && !skip(task.Name) {
 					all, has[task.Name] = append(all, task.Unit), true
 				}

@@ -15,10 +15,13 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/link"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
+	"github.com/fanfold/fanfold/sdk/internal/private"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
+
+// sdkInternals has the functions that package sdk hides from applications.
+var sdkInternals = private.StaticOf[sdk.Client]()
 
 // Run runs a task or workflow on the real engine in virtual time, and returns its result. Its
 // workers serve every queue. If the job fails, so does the test; [Try] returns the error instead.
@@ -101,7 +104,7 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 	if err := errors.Join(s.err, loss); err != nil {
 		return result[Out]{broken: err}
 	}
-	graph, options, err := linked.Clients.Describe(unit, s.submit)
+	graph, options, err := sdkInternals.Describe(unit, s.submit)
 	if err != nil {
 		return result[Out]{err: err}
 	}
@@ -185,7 +188,7 @@ func checkTypes[In, Out any](unit sdk.Submittable[In, Out], s *script) error {
 		return fmt.Errorf("%s has a type that does not survive JSON: %w", unit.Name(), err)
 	}
 	for _, u := range append(s.registrables(unit), unit) {
-		for _, task := range linked.Workers.Tasks(u) {
+		for _, task := range sdkInternals.Tasks(u) {
 			if task.Lossy != nil {
 				return fmt.Errorf("task %s has a type that does not survive JSON: %w", task.Name, task.Lossy)
 			}
@@ -201,7 +204,7 @@ type harness struct {
 	cluster   *Cluster
 	client    *sdk.Client
 	units     []sdk.Registrable
-	tasks     map[string]link.Task[sdk.Registrable] // of units, by name
+	tasks     map[string]worker.Task // of units, by name
 	abort     context.CancelCauseFunc
 	root      string // the job's ID, once submitted is closed
 	submitted chan struct{}
@@ -224,11 +227,11 @@ type harness struct {
 	folds    map[foldID]*foldSample
 }
 
-func tasksOf(units []sdk.Registrable) map[string]link.Task[sdk.Registrable] {
-	tasks := map[string]link.Task[sdk.Registrable]{}
+func tasksOf(units []sdk.Registrable) map[string]worker.Task {
+	tasks := map[string]worker.Task{}
 	for _, u := range units {
-		for _, task := range linked.Workers.Tasks(u) {
-			tasks[task.Name] = task
+		for _, task := range sdkInternals.Tasks(u) {
+			tasks[task.Name] = task.Task
 		}
 	}
 	return tasks

@@ -12,8 +12,10 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 )
+
+var export = private.StaticOf[data.Pipeline]()
 
 // Request is the input of an export.
 type Request struct {
@@ -48,7 +50,7 @@ func ClaimName(job string) string {
 // RemoveSuccess removes _SUCCESS from a destination as an export does, with a warning if the request
 // may arrive late.
 func RemoveSuccess(ctx context.Context, folder string) error {
-	return linked.RemoveSuccess(ctx, folder)
+	return export.RemoveSuccess(ctx, folder)
 }
 
 // Workflow declares an export in one layout. Its tasks are named name.begin, name.write and
@@ -59,12 +61,11 @@ func Workflow(
 	if copySlow {
 		opts = append([]sdk.WorkflowOption{sdk.CopySlow()}, opts...)
 	}
-	addSteps := linked.StreamingExport.(linked.ExportSteps[data.Stored, data.File])
 	return sdk.NewWorkflow(name, func(in sdk.Ref[Request]) sdk.Ref[[]data.File] {
 		table := sdk.Pick(in, func(r *Request) *data.Stored { return &r.Table })
 		folder := sdk.Pick(in, func(r *Request) *string { return &r.Folder })
 		probe := sdk.Pick(in, func(r *Request) *string { return &r.Probe })
 		earlier := sdk.Pick(in, func(r *Request) *[]string { return &r.Earlier })
-		return addSteps(name, string(layout), copySlow, table, folder, probe, earlier)
+		return export.AddSteps(name, string(layout), copySlow, table, folder, probe, earlier)
 	}, opts...)
 }

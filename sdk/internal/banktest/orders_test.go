@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/invariants"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
@@ -48,7 +48,7 @@ type shop struct {
 }
 
 func TestOrders_ArePaidOnceAndDeliveredOrCostNothing(t *testing.T) {
-	linked.SkipInvariantChecks = true
+	invariants.Skip = true
 	seen := map[string]int{}
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/invariants"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
@@ -43,7 +43,7 @@ func TestSupportDesk_RepairsEachJobWithEachEffectOnce(t *testing.T) {
 	checksInvariants := testrun.Sized(false, true) // they take most of the time, so only one seed has them
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			linked.SkipInvariantChecks = !checksInvariants || seed != *firstSeed
+			invariants.Skip = !checksInvariants || seed != *firstSeed
 			synctest.Test(t, func(t *testing.T) { runDesk(t, rand.New(rand.NewPCG(seed, 0))) })
 		})
 	}

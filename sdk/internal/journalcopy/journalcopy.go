@@ -12,8 +12,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
-	"github.com/fanfold/fanfold/sdk/internal/link"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -123,17 +122,17 @@ func (r reader) fill(ctx context.Context, e *apiv1.JournalEntry, x *apiv1.Journa
 			return ErrChanged
 		}
 	case e.Value != nil:
-		e.Value, err = linked.Clients.Unseal(r.client, e.Value)
+		e.Value, err = private.Of(r.client).Unseal(e.Value)
 	}
 	return err
 }
 
 func (r reader) value(ctx context.Context, q *apiv1.ReadValueRequest) ([]byte, error) {
-	doc, err := linked.Clients.ReadValue(ctx, r.client, q)
+	doc, err := private.Of(r.client).ReadValue(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	return linked.Clients.Unseal(r.client, doc)
+	return private.Of(r.client).Unseal(doc)
 }
 
 func (r reader) callInput(ctx context.Context, job string) ([]byte, error) {
@@ -163,7 +162,7 @@ type Result struct {
 }
 
 // Replay runs f over the journal. The error is not that of the function.
-func (j *Journal) Replay(ctx context.Context, f link.Function) (Result, error) {
+func (j *Journal) Replay(ctx context.Context, f replay.Function) (Result, error) {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	orAbort := func(read func(context.Context, string) ([]byte, error)) func(string) ([]byte, error) {

@@ -16,3 +16,12 @@ func (h *Handle[T]) get() T { return h.internals }
 
 // Of returns the internals of a value that embeds a [Handle].
 func Of[T any](public interface{ get() T }) T { return public.get() }
+
+// Static is embedded in one public type of a package, to offer the methods of the empty struct T.
+// They stand for functions of that package, and can have its types in their signatures.
+type Static[T any] struct{}
+
+func (Static[T]) static() (functions T) { return functions }
+
+// StaticOf returns the functions of the package whose type Public embeds a [Static].
+func StaticOf[Public interface{ static() T }, T any]() (functions T) { return functions }

@@ -3,6 +3,8 @@ package replay
 import (
 	"context"
 	"sync/atomic"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // DryRun makes Run replay a journal without effects. The assignment must have all entries, with their
@@ -46,3 +48,6 @@ type observerKey struct{}
 func WithObserver(ctx context.Context, observe func(Outcome)) context.Context {
 	return context.WithValue(ctx, observerKey{}, observe)
 }
+
+// Function runs one attempt of a durable function, in a dry run.
+type Function func(ctx context.Context, task *apiv1.Assignment) Outcome

@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
 // IDLen is the number of digits in an owner's ID. They must fit into the temporary name of a staged
@@ -73,7 +73,7 @@ func (o Owner) IsJob() bool { return o.Job != "" }
 
 // ask calls KnownJobs from a task. The response is nil if the token or the cluster rejects it.
 func ask(ctx context.Context, q *apiv1.KnownJobsRequest) (*apiv1.KnownJobsResponse, error) {
-	known, err := linked.Clients.KnownJobs(ctx, sdk.ClientOf(ctx), q)
+	known, err := private.Of(sdk.ClientOf(ctx)).KnownJobs(ctx, q)
 	if errors.Is(err, sdk.ErrDenied) || errors.Is(err, errors.ErrUnsupported) {
 		return nil, nil
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
 const (
@@ -63,7 +63,7 @@ func (c Claim) TakePart(ctx context.Context, part Scope, admit func() error) err
 
 // displace ends the turns of other exports at a scope, if admit agrees.
 func (c Claim) displace(ctx context.Context, others []entry, scope Scope, admit func() error) error {
-	if err := admit(); linked.Functions.IsPermanent(err) {
+	if err := admit(); private.StaticOf[sdk.Client]().IsPermanent(err) {
 		return errors.Join(err, c.Release(ctx))
 	} else if err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/durable"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/invariants"
 )
 
 func (c *cluster) useCodec(codec sdk.Codec) {
@@ -96,8 +96,8 @@ var idleChildren = sdk.NewWorkflow("children", func(in sdk.Ref[[]int]) sdk.Ref[[
 
 func TestSchedule_ExaminesARunBeyondTheLimitOfARequest(t *testing.T) {
 	testrun.Slow(t)
-	linked.SkipInvariantChecks = true
-	defer func() { linked.SkipInvariantChecks = false }()
+	invariants.Skip = true
+	defer func() { invariants.Skip = false }()
 	inner := durable.Define("inner", readSalesIn)
 	daily := durable.Define("daily", func(ctx context.Context, path string) (int64, error) {
 		if _, err := durable.Call(ctx, idleChildren, make([]int, 1000)); err != nil {

@@ -15,17 +15,14 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
-// linkedFunctions implements link.Functions, which documents its methods. Those that send messages
-// are in function_send.go.
-type linkedFunctions struct{}
-
-func (linkedFunctions) Define(task Registrable, strict bool) {
+// Define turns a new *Task into a durable function. It records the application's source
+// line, so it must be called by the function that the application has called.
+func (internals) Define(task Registrable, strict bool) {
 	t := task.definition().(*taskDef)
 	t.core.function, t.core.strict, t.core.at = true, strict, caller(2)
 	if t.core.run != nil {
@@ -35,13 +32,17 @@ func (linkedFunctions) Define(task Registrable, strict bool) {
 	t.core.defaults = t.announcement()
 }
 
-func (linkedFunctions) CheckUnit(operation string, d time.Duration) {
+// CheckUnit warns about a duration that looks like a number without its unit. It has the same
+// rule for its caller.
+func (internals) CheckUnit(operation string, d time.Duration) {
 	if lacksUnit(d) {
 		warnOfUnit(operation, d, caller(2))
 	}
 }
 
-func (linkedFunctions) EncodeValue(ctx context.Context, what string, t reflect.Type, v any) ([]byte, error) {
+// EncodeValue encodes a value of the type t that the running job will hold. what names the
+// value in an error.
+func (internals) EncodeValue(ctx context.Context, what string, t reflect.Type, v any) ([]byte, error) {
 	doc, err := jsontype.Marshal(t, v)
 	if err != nil {
 		return nil, Permanent(&CodecError{What: what, Type: t.String(), Err: err})
@@ -52,14 +53,16 @@ func (linkedFunctions) EncodeValue(ctx context.Context, what string, t reflect.T
 	return doc, nil
 }
 
-func (linkedFunctions) DecodeValue(ctx context.Context, what string, doc []byte, into any) error {
+// DecodeValue is the inverse of EncodeValue. into is a pointer.
+func (internals) DecodeValue(ctx context.Context, what string, doc []byte, into any) error {
 	if err := decode(doc, into); err != nil {
 		return taskDecodeError(ctx, what, doc, pointee(into), err)
 	}
 	return nil
 }
 
-func (f linkedFunctions) DescribeCall(
+// DescribeCall returns the record of a call or compensation without its value, and its input.
+func (f internals) DescribeCall(
 	ctx context.Context, unit Registrable, in any, opts []SubmitOption,
 ) (*apiv1.JournalRecord, *replay.Input, error) {
 	u := unit.definition()
@@ -102,7 +105,8 @@ func (f linkedFunctions) DescribeCall(
 	return r, input, nil
 }
 
-func (f linkedFunctions) EncodeInput(ctx context.Context, t reflect.Type, in any) (*replay.Input, error) {
+// EncodeInput is EncodeValue for a value that a replay compares.
+func (f internals) EncodeInput(ctx context.Context, t reflect.Type, in any) (*replay.Input, error) {
 	doc, err := f.EncodeValue(ctx, "input", t, in)
 	return &replay.Input{Doc: doc, Type: t, Convert: func(doc []byte) ([]byte, error) {
 		v := reflect.New(t)
@@ -113,7 +117,8 @@ func (f linkedFunctions) EncodeInput(ctx context.Context, t reflect.Type, in any
 	}}, err
 }
 
-func (linkedFunctions) StepOptions(opts []AnyOption) (o replay.StepOptions, err error) {
+// StepOptions converts the options of a step, and rejects those that a step does not take.
+func (internals) StepOptions(opts []AnyOption) (o replay.StepOptions, err error) {
 	var s settings
 	for _, opt := range opts {
 		opt(&s)
@@ -133,7 +138,9 @@ func (linkedFunctions) StepOptions(opts []AnyOption) (o replay.StepOptions, err 
 	return o, errors.Join(append(s.errs, err)...)
 }
 
-func (f linkedFunctions) Address(
+// Address describes the job that a callee leads to. It also returns the input of a job that
+// the signal would start, from which a key may be derived.
+func (f internals) Address(
 	ctx context.Context, to Callee, signal string,
 ) (_ string, input *replay.Input, err error) {
 	if start, ok := to.(*starter); ok {
@@ -151,10 +158,14 @@ func (f linkedFunctions) Address(
 	return fmt.Sprintf("%s/%s/%s/%s/%s", q.Id, q.JobKey, q.Workflow, q.Unique, q.Subject), nil, nil
 }
 
-func (linkedFunctions) ForDryRun(units []Registrable) (map[string]link.Function, error) {
-	w := NewWorker(new(Client), WorkerConfig{Logger: slog.New(slog.DiscardHandler)})
+// ForDryRun returns the durable functions that a worker would run if it registered the units,
+// by name. They have no cluster, and are for a replay.DryRun.
+func (internals) ForDryRun(units []Registrable) (map[string]replay.Function, error) {
+	c := new(Client)
+	c.clientHandle = private.New(clientInternals{c})
+	w := NewWorker(c, WorkerConfig{Logger: slog.New(slog.DiscardHandler)})
 	w.Register(units...)
-	all := map[string]link.Function{}
+	all := map[string]replay.Function{}
 	for name, core := range w.tasks {
 		if !core.function {
 			continue
