@@ -36,6 +36,8 @@ type leaderStream struct {
 	in    chan *apiv1.WorkRequest
 	end   chan error
 	bye   bool // goodbye was said
+
+	mayOverlap bool // marks its assignments, so that a shutdown may release them while they run
 }
 
 // startWorker runs a worker against a scripted leader. stop ends its context; the worker's end is on done.
@@ -101,7 +103,7 @@ func (l *leaderScript) next(t *testing.T, resumed bool, drop ...*apiv1.Fence) *l
 			newest = true
 		}
 	}
-	s.send(&apiv1.WorkResponse{Welcome: &apiv1.Welcome{Session: 7, TtlMs: 15000, HeartbeatMs: 5000, Resumed: resumed, Drop: drop, StuckReports: true}})
+	s.send(&apiv1.WorkResponse{Welcome: &apiv1.Welcome{Session: 7, TtlMs: 15000, HeartbeatMs: 5000, Resumed: resumed, Drop: drop}})
 	return s
 }
 
@@ -120,6 +122,7 @@ func (s *leaderStream) assign(kind, input string, timeout time.Duration, fences 
 		m.Assignments = append(m.Assignments, &apiv1.Assignment{
 			Fence: &apiv1.Fence{Index: f}, Task: &apiv1.Task{Step: 0, Shard: f}, Kind: kind, Step: "step", Job: "JOB",
 			Workflow: "flow", Attempt: 2, Crashes: 1, TimeoutMs: timeout.Milliseconds(), Input: []byte(input), Queue: "default",
+			MayOverlap: s.mayOverlap,
 		})
 	}
 	s.send(m)
@@ -235,6 +238,7 @@ func TestWorker_ReportsEveryKindOfEnd(t *testing.T) {
 		})
 		l, stop, done := startWorker(t, sdk.WorkerConfig{}, ends)
 		s := l.next(t, false)
+		s.mayOverlap = true
 		if got := s.hello; got.Worker != "w" || got.Namespace != "default" || got.TtlMs != 15000 || got.Session != 0 ||
 			len(got.Nonce) != 16 || len(got.Kinds) != 1 || len(got.Queues) != 1 || got.Queues[0].Slots != 8 {
 			t.Errorf("hello %v", got)
@@ -391,7 +395,7 @@ func TestWorker_ClosedSessionIsReplaced(t *testing.T) {
 }
 
 // The last acknowledged heartbeat was sent at 5 s, so the lease ends at 20 s, whenever the response
-// arrived. The assignment is not marked, like all those of an older cluster.
+// arrived. The assignment is not marked as one that may overlap.
 func TestWorker_LeaseEndsWithoutAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
@@ -431,6 +435,7 @@ func TestWorker_Drain(t *testing.T) {
 		l, stop, done := startWorker(t, sdk.WorkerConfig{DrainTimeout: 20 * time.Second}, nap, deaf, stuck(causes))
 		defer close(forever)
 		s := l.next(t, false)
+		s.mayOverlap = true
 		s.assign("nap", "1", 0, 1)
 		s.assign("stuck", "1", 0, 2)
 		s.assign("deaf", "1", 0, 3)

@@ -11,13 +11,13 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
 )
 
-// announceRetry is how often a worker offers its workflows to a cluster whose upgrade is unfinished.
+// announceRetry is the pause before a worker repeats an announcement that has failed.
 const announceRetry = 10 * time.Second
 
 // startAnnouncing announces the worker's workflows once for each session. They are not part of the
 // hello, which every worker repeats after a failover. Precondition: mu is held.
 func (s *session) startAnnouncing(w *apiv1.Welcome) {
-	if w.Workflows && s.announced.Swap(w.Session) != w.Session {
+	if s.announced.Swap(w.Session) != w.Session {
 		go s.announce(w.Session)
 	}
 }

@@ -383,11 +383,10 @@ func (a *Attempt) abandon() {
 		return
 	}
 	s.markStuck(a)
-	// Report only to a cluster that supports Failure.stuck. An older one would free the slot, which
-	// the handler still occupies; there, the hard timeout fails the attempt a little later.
-	if s.stuckReports && !a.leaseLost.Load() {
+	if !a.leaseLost.Load() {
 		f := a.Worker().describe(context.DeadlineExceeded)
-		f.Timeout, f.Stuck = true, true
+		f.Timeout = true
+		f.Stuck = true // the cluster must not free the slot, which the handler still occupies
 		s.failures[a.fence] = a.msg
 		s.post(a.fence, &apiv1.Report{Fence: a.msg.Fence, Task: a.msg.Task, Outcome: &apiv1.Report_Failure{Failure: f}})
 	}

@@ -81,7 +81,7 @@ func pollSlowly(t *testing.T, proxy *slowProxy) *session {
 	polled := pollThrough(t, proxy)
 	s := polled.session
 	l := &workLink{stream: polled, api: proxy, polling: true, ctx: polled.ctx}
-	s.welcome(l, &apiv1.Welcome{Session: 1, TtlMs: 15_000, Resumed: true, Journals: true}, time.Now())
+	s.welcome(l, &apiv1.Welcome{Session: 1, TtlMs: 15_000, Resumed: true}, time.Now())
 	ended := make(chan error)
 	go func() {
 		for s.life.Err() == nil {

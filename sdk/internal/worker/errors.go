@@ -66,12 +66,9 @@ func (e *UnreachableError) Unwrap() error { return e.Err }
 // Postponed reports that the attempt does not count as a failure. Package otel asks for it.
 func (e *UnreachableError) Postponed() bool { return true }
 
-// versionUnreachable is the cluster version from which a failure may report an unreachable service.
-const versionUnreachable = 11
-
 // MayRelease reports whether a context is that of a task which an [UnreachableError] releases. For
 // any other task, that error would count as an attempt.
 func MayRelease(ctx context.Context) bool {
 	a, ok := Find(ctx)
-	return ok && !a.msg.AtMostOnce && a.session.clusterVersion.Load() >= versionUnreachable
+	return ok && !a.msg.AtMostOnce
 }

@@ -12,13 +12,9 @@ import (
 // for each compensation that waits. Prefetching could not do that: it is off for shared slots and under
 // limits.
 
-const (
-	// versionExtraSlots is the cluster version from which a session's slots can change.
-	versionExtraSlots = 8
-	// lendAfter is how long a compensation waits before it lends its slot, so that a quick reply costs no
-	// log entries.
-	lendAfter = 50 * time.Millisecond
-)
+// lendAfter is how long a compensation waits before it lends its slot, so that a quick reply costs no
+// log entries.
+const lendAfter = 50 * time.Millisecond
 
 // extraSlots counts the slots of a session beyond its configuration. Guarded by session.mu.
 type extraSlots struct {
@@ -30,7 +26,7 @@ type extraSlots struct {
 // LendWhileWaiting lends the slot of the compensation that ctx belongs to, if any, until done is called.
 func LendWhileWaiting(ctx context.Context) (done func()) {
 	a, _ := Find(ctx)
-	if a == nil || a.msg.Outcome == nil || a.session.clusterVersion.Load() < versionExtraSlots {
+	if a == nil || a.msg.Outcome == nil {
 		return func() {}
 	}
 	lent := make(chan bool, 1)

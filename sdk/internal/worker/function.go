@@ -96,7 +96,7 @@ func (f *functionAttempt) addBegun(r *apiv1.Report) {
 	}
 }
 
-// heldFailure is the report that holds a job. An older cluster sees a snooze.
+// heldFailure is the report that holds a job.
 func (f *functionAttempt) heldFailure() *apiv1.Failure {
 	return &apiv1.Failure{Error: f.Describe(f.held.Err).Error, Snooze: true, RetryAfterMs: 5000, HeldAt: f.held.Entry}
 }
@@ -225,8 +225,6 @@ func (f *functionAttempt) Publish(view string, doc []byte, onlyIfUnset bool) {
 	}
 }
 
-var errNoJournals = errors.New("the cluster's leader does not support durable functions: upgrade the cluster")
-
 // repairedMessage marks the refusal with which the cluster ends a lease at a repaired entry, which
 // it has recorded. The refusal has no code of its own.
 const repairedMessage = "was repaired at this entry"
@@ -238,9 +236,7 @@ func (f *functionAttempt) Write(w *apiv1.JournalWrite) (yield bool, err error) {
 	f.sequence++
 	w.Fence, w.Task, w.Sequence = f.msg.Fence, f.msg.Task, f.sequence
 	pending, started := &journalWrite{attempt: f.Attempt, msg: w, answered: make(chan struct{})}, time.Now()
-	if !s.queueWrite(pending) {
-		return false, errNoJournals
-	}
+	s.queueWrite(pending)
 	select {
 	case <-pending.answered:
 		f.inWrites.Add(int64(time.Since(started)))
@@ -312,18 +308,14 @@ func (s *session) answerWrite(w *journalWrite, withoutSlot bool) {
 // journalQueue holds a session's unanswered writes, as the session holds its reports. Guarded by
 // session.mu.
 type journalQueue struct {
-	supported      bool // by the leader
 	all            map[fence]*journalWrite
 	waiting, later []*apiv1.JournalWrite
 }
 
-func (s *session) queueWrite(w *journalWrite) (ok bool) {
+func (s *session) queueWrite(w *journalWrite) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q := &s.journals
-	if !q.supported {
-		return false
-	}
 	if q.all == nil {
 		q.all = make(map[fence]*journalWrite)
 	}
@@ -336,24 +328,16 @@ func (s *session) queueWrite(w *journalWrite) (ok bool) {
 		s.lend(w)
 	}
 	s.wakeUp()
-	return true
 }
 
 // resendWrites queues all writes for a new stream. Precondition: mu is held.
-func (s *session) resendWrites(supported bool) {
+func (s *session) resendWrites() {
 	q := &s.journals
-	q.supported, q.waiting, q.later = supported, nil, nil
+	q.waiting, q.later = nil, nil
 	for f, w := range q.all {
-		if supported {
-			if s.oversized[f].write == nil {
-				q.waiting = append(q.waiting, w.msg)
-			}
-			continue
+		if s.oversized[f].write == nil {
+			q.waiting = append(q.waiting, w.msg)
 		}
-		delete(s.oversized, f)
-		delete(q.all, f)
-		w.ack = &apiv1.Ack{Code: "CONFLICT", Message: errNoJournals.Error()}
-		s.reclaim(w)
 	}
 }
 

@@ -77,7 +77,6 @@ func TestPolledWork_SetsAsideWhatAProxyRejects(t *testing.T) {
 			msg.NextInput = &apiv1.Value{Inline: make([]byte, size)}
 			a := &Attempt{session: s, fence: fenceOf(msg.Fence)}
 			w := &journalWrite{attempt: a, msg: msg, answered: make(chan struct{})}
-			s.journals.supported = true
 			s.queueWrite(w)
 			return w
 		}

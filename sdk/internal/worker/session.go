@@ -30,7 +30,7 @@ type session struct {
 	idlers         atomic.Int32
 	over           chan struct{} // closed when the session has ended
 	wake           chan struct{} // capacity 1; tells the sender that there is something to send
-	clusterVersion atomic.Uint32 // 0 until a node of release 0.5 has sent an assignment
+	clusterVersion atomic.Uint32 // 0 until the first assignment
 	announced      atomic.Uint64 // the key of the last session for which announce was started
 	// changed, capacity 1, tells a drain that an attempt has ended or a report was answered.
 	changed chan struct{}
@@ -73,10 +73,8 @@ type session struct {
 
 	// failures holds the assignment of each unacknowledged failure, so that the task can be logged
 	// if the acknowledgment says that it is dead.
-	failures     map[fence]*apiv1.Assignment
-	stuck        int  // running attempts that are stuck
-	stuckReports bool // the cluster supports Failure.stuck
-	marksOverlap bool // the cluster sets Assignment.may_overlap
+	failures map[fence]*apiv1.Assignment
+	stuck    int // running attempts that are stuck
 
 	ttl, beat time.Duration
 	beatSent  time.Time // of the unacknowledged heartbeat, or zero

@@ -133,7 +133,7 @@ func (s *session) keepsNoLease() bool {
 
 // keepsLease reports whether a shutdown must not release the attempt. Precondition: mu is held.
 func (a *Attempt) keepsLease() bool {
-	mustNotOverlap := a.session.marksOverlap && (a.exclusive() || a.msg.AtMostOnce)
+	mustNotOverlap := a.exclusive() || a.msg.AtMostOnce
 	return mustNotOverlap && !a.leaseLost.Load()
 }
 

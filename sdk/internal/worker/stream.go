@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -107,7 +106,7 @@ func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 	}
 	s.resend()
 	s.noteResentReports()
-	s.resendWrites(w.Journals)
+	s.resendWrites()
 	s.retryOversized()
 	s.ttl = time.Duration(w.TtlMs) * time.Millisecond
 	s.beat = time.Duration(w.HeartbeatMs) * time.Millisecond
@@ -115,7 +114,6 @@ func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 		s.beat = max(s.ttl/3, 100*time.Millisecond)
 	}
 	s.renew(sent)
-	s.stuckReports, s.marksOverlap = w.StuckReports, w.MarksOverlap
 	for _, f := range w.Drop {
 		s.revoke(fenceOf(f), sdkerr.ErrLeaseLost)
 	}
@@ -131,7 +129,7 @@ func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 	s.resetPrefetch(w.Resumed)
 	s.extra.resend()
 	s.outage.ends()
-	s.log.Info("worker is connected", "session", cmp.Or(w.Id, w.Session), "resumed", w.Resumed, "dropped", len(w.Drop))
+	s.log.Info("worker is connected", "session", w.Id, "resumed", w.Resumed, "dropped", len(w.Drop))
 	s.id = w.Session
 	s.startAnnouncing(w)
 	s.connected = true
