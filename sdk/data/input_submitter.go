@@ -95,7 +95,8 @@ func (hooks) SummarizeInputs(ctx context.Context, input any) string {
 func countDiffering(ctx context.Context, source sourceSpec, found [][]listedFile) (n int64) {
 	jsontype.Visit(source, func(t Stored) { n = max(n, t.Counters.InputsDiffering) })
 	var submitted map[uint64]summary
-	if json.Unmarshal([]byte(worker.AttemptOf(ctx, "Headers").Assignment().Headers[worker.SummaryHeader]), &submitted) != nil {
+	headers := worker.AttemptOf(ctx, "Headers").Assignment().Headers
+	if json.Unmarshal([]byte(headers[worker.SummaryHeader]), &submitted) != nil {
 		return n
 	}
 	for i, in := range source.Inputs {

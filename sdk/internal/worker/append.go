@@ -48,7 +48,8 @@ func (a *Attempt) appendValue(ctx context.Context, key streams.Key, v any, encod
 	step, _ := replay.StepOf(ctx)
 	admit := func() error {
 		if f := a.function.Load(); f != nil && (step == nil || step != f.step.Load()) {
-			return fmt.Errorf("%w: a function can append only while the step of the context is running", sdkerr.ErrInvalid)
+			return fmt.Errorf("%w: a function can append only while the step of the context is running",
+				sdkerr.ErrInvalid)
 		}
 		return nil
 	}
@@ -88,9 +89,7 @@ func (a *Attempt) sendValues(r streams.Request) error {
 		Fence: a.fence.proto(), Job: a.msg.Job, Step: a.msg.Task.GetStep(), Shard: a.msg.Task.GetShard(),
 		Sequence: r.Sequence, Overflow: r.Overflow,
 	}
-	s.mu.Lock()
-	q.Session = s.id
-	s.mu.Unlock()
+	q.Session = s.key()
 	for _, b := range r.Batches {
 		values, err := s.client.SealWhole(b.Values)
 		if err != nil {
@@ -108,7 +107,7 @@ func (a *Attempt) sendValues(r streams.Request) error {
 		return s.worker.Errors.Permanent(err)
 	}
 	if err == nil {
-		s.noteAppend(a, r.Sequence)
+		a.noteAppend(r.Sequence)
 	}
 	return err
 }
@@ -135,10 +134,11 @@ func (c *appendCounts) keep(held []*apiv1.Fence) (counts []*apiv1.AppendCount) {
 }
 
 // noteAppend also forgets finished attempts now and then, so that other tasks pay nothing for that.
-func (s *session) noteAppend(a *Attempt, count uint64) {
+func (a *Attempt) noteAppend(count uint64) {
+	s := a.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := &s.appends; c.all == nil || len(c.all) > 2*c.kept+s.slots {
+	if c := &s.appends; c.all == nil || len(c.all) > 2*c.kept+s.scheduler.slots {
 		c.keep(s.held())
 	}
 	// The copy of the task does not retain the assignment's input.
@@ -172,7 +172,8 @@ func (a *Attempt) EndOutput(err error) error {
 	return a.flushStreams(context.WithoutCancel(a.ctx))
 }
 
-// warnOfPartialOutput is silent if the step is certain to run again. Otherwise only the cluster knows.
+// warnOfPartialOutput is silent if the step is certain to run again. Otherwise only the cluster
+// knows.
 func (a *Attempt) warnOfPartialOutput(err error) {
 	if errors.Is(context.Cause(a.ctx), sdkerr.ErrDraining) || a.Worker().describe(err).Snooze {
 		return

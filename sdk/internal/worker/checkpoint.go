@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -12,10 +14,11 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
+	"github.com/fanfold/fanfold/sdk/internal/streams"
 )
 
-// SavingAttempt is AttemptOf for the users of checkpoints. In a strict function, those belong to the
-// running step.
+// SavingAttempt is AttemptOf for the users of checkpoints. In a strict function, those belong to
+// the running step.
 func SavingAttempt(ctx context.Context, what string) *Attempt {
 	a, x := AttemptOf(ctx, what), replay.Of(ctx)
 	if x == nil {
@@ -32,7 +35,10 @@ func SavingAttempt(ctx context.Context, what string) *Attempt {
 	switch {
 	case k.step == suffix:
 	case a.Task().Strict:
-		k.owner, k.loaded, k.last, k.returned = checkpointOwner(suffix), false, nil, nil
+		k.owner = checkpointOwner(suffix)
+		k.loaded = false
+		k.last = nil
+		k.returned = nil
 	case k.step != "":
 		x.Hazard("the steps of durable.New share their checkpoints: with durable.Define, each has its own")
 	}
@@ -57,7 +63,8 @@ func (a *Attempt) IsFirstRepeat(name string) bool {
 		k.returned = make(map[string]bool)
 	}
 	first := k.returned[name] && !k.repeated
-	k.returned[name], k.repeated = true, k.repeated || first
+	k.returned[name] = true
+	k.repeated = k.repeated || first
 	return first
 }
 
@@ -109,18 +116,18 @@ func (a *Attempt) load(ctx context.Context) error {
 		}
 	}
 	k.last, k.steps = last, steps
-	k.loaded, k.mustReload = true, false
+	k.loaded = true
+	k.mustReload = false
 	return nil
 }
 
 func (a *Attempt) listSaved(ctx context.Context) (all []*apiv1.Saved, err error) {
 	c := a.session.client
-	q := &apiv1.ListSavedRequest{Id: a.msg.Job, Namespace: c.Namespace(), Step: a.msg.Step, Shard: a.msg.Task.GetShard()}
+	m := a.msg
+	q := &apiv1.ListSavedRequest{Id: m.Job, Namespace: c.Namespace(), Step: m.Step, Shard: m.Task.GetShard()}
 	err = c.CallForTask(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListSaved(ctx, q)
-		if err == nil {
-			all = res.Saved
-		}
+		all = res.GetSaved()
 		return err
 	})
 	return all, err
@@ -208,7 +215,8 @@ func (a *Attempt) record(ctx context.Context, name string, doc []byte) ([]byte, 
 // saved.mu is held.
 func (a *Attempt) send(ctx context.Context, q *apiv1.SaveTaskRequest) error {
 	if len(q.Data) > maxSaved {
-		return fmt.Errorf("%w: it has %d bytes, the limit is %d; store it elsewhere and save a reference", sdkerr.ErrTooLarge, len(q.Data), maxSaved)
+		return fmt.Errorf("%w: it has %d bytes, the limit is %d; store it elsewhere and save a reference",
+			sdkerr.ErrTooLarge, len(q.Data), maxSaved)
 	}
 	if err := a.flushStreams(ctx); err != nil { // the next attempt will not append those values again
 		return err
@@ -227,9 +235,68 @@ func (a *Attempt) send(ctx context.Context, q *apiv1.SaveTaskRequest) error {
 		return err
 	})
 	if err != nil {
-		a.saved.loaded, a.saved.mustReload = false, true
+		a.saved.loaded = false
+		a.saved.mustReload = true
 	}
 	return err
 }
 
 const maxSaved = 256 << 10
+
+// subStepKey is the context key for the *subStepScope of the running Once.
+type subStepKey struct{}
+
+// subStepScope is one call of Once, or the code of an attempt outside of all of them.
+type subStepScope struct {
+	name  string
+	inner atomic.Int32 // running calls of Once that were given this scope's context
+}
+
+func (a *Attempt) scopeOf(ctx context.Context) *subStepScope {
+	if scope, ok := ctx.Value(subStepKey{}).(*subStepScope); ok {
+		return scope
+	}
+	return &a.saved.outside
+}
+
+// RunningSubStep returns the name of the Once in which ctx is used, or "". A closure may use the
+// context of its task instead of its own, which tells the name only if no other Once is running.
+func (a *Attempt) RunningSubStep(ctx context.Context) string {
+	if name := a.scopeOf(ctx).name; name != "" {
+		return name
+	}
+	a.saved.mu.Lock()
+	defer a.saved.mu.Unlock()
+	if names := slices.Collect(maps.Keys(a.saved.running)); len(names) == 1 {
+		return names[0]
+	}
+	return ""
+}
+
+// InSubStep calls the function of a Once with a context that identifies it.
+func (a *Attempt) InSubStep(ctx context.Context, name string, fn func(context.Context) (any, error)) (any, error) {
+	if w := a.output.Load(); w != nil && w.HasValuesOf(name) {
+		a.WarnOfMistake("Once runs again in the same attempt, so readers keep the stream values of its failed call: "+
+			"return its error, so that the next attempt withdraws them", "name", name)
+	}
+	outer := a.scopeOf(ctx)
+	outer.inner.Add(1)
+	defer outer.inner.Add(-1)
+	return fn(context.WithValue(ctx, subStepKey{}, &subStepScope{name: name}))
+}
+
+// subStepOfValue returns the name of the Once that a value belongs to, or "". While a Once is
+// running, its caller's context does not tell: a retry would lose a value from inside of it, or
+// else repeat one from another goroutine.
+func (a *Attempt) subStepOfValue(ctx context.Context, stream string, w *streams.Writer) (string, error) {
+	scope := a.scopeOf(ctx)
+	if scope.inner.Load() > 0 {
+		return "", fmt.Errorf("%w: while Once is running, append with the context that it passes to its function, "+
+			"and give concurrent work its own Once", sdkerr.ErrInvalid)
+	}
+	if w.NoteOrigin(stream, scope.name) {
+		a.WarnOfMistake("a stream has values from outside of Once before values from inside, "+
+			"and a retry would reorder them: append only inside Once", "stream", stream)
+	}
+	return scope.name, nil
+}

@@ -29,7 +29,7 @@ func (a *Attempt) Committer(ctx context.Context) (dbcommit.Task, error) {
 		}
 		state = &step.Commits
 	}
-	id, err := a.session.identity(ctx)
+	id, err := a.identity(ctx)
 	if err != nil {
 		return dbcommit.Task{}, err
 	}
@@ -41,10 +41,11 @@ func (a *Attempt) Committer(ctx context.Context) (dbcommit.Task, error) {
 
 // identity asks the cluster for its ID once per session, because a worker may outlive a restore.
 // The ID is empty if the worker has never connected.
-func (s *session) identity(ctx context.Context) (*clusterIdentity, error) {
+func (a *Attempt) identity(ctx context.Context) (*clusterIdentity, error) {
+	s := a.session
 	s.mu.Lock()
 	current := s.id
-	connected := s.hellos > 0
+	connected := s.handshake.hellos > 0
 	s.mu.Unlock()
 	if !connected {
 		return &clusterIdentity{namespace: s.client.Namespace()}, nil

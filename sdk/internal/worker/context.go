@@ -91,9 +91,7 @@ func (a *Attempt) SetAttributes(ctx context.Context, all map[string]string) erro
 // TellJob completes q with the attempt's identity, and sends it.
 func (a *Attempt) TellJob(ctx context.Context, q *apiv1.TellJobRequest) error {
 	s := a.session
-	s.mu.Lock()
-	q.Session = s.id
-	s.mu.Unlock()
+	q.Session = s.key()
 	q.Fence = a.fence.proto()
 	q.Job, q.Step, q.Shard = a.msg.Job, a.msg.Task.GetStep(), a.msg.Task.GetShard()
 	return s.client.CallForTask(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
@@ -102,12 +100,13 @@ func (a *Attempt) TellJob(ctx context.Context, q *apiv1.TellJobRequest) error {
 	})
 }
 
-// maxHandlerDepth limits the stack frames between a handler and its Await that CalledByHandler sees.
+// maxHandlerDepth limits the stack frames between a handler and its Await that CalledByHandler
+// sees.
 const maxHandlerDepth = 1024
 
 // CalledByHandler reports whether the current goroutine is running a handler. The context usually
-// shows that, but a handler may wait with another one, such as context.Background. It is too slow to
-// call for every wait.
+// shows that, but a handler may wait with another one, such as context.Background. It is too slow
+// to call for every wait.
 func CalledByHandler() bool {
 	runsHandlers := runtime.FuncForPC(reflect.ValueOf((*Attempt).do).Pointer()).Name()
 	callers := make([]uintptr, maxHandlerDepth)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -18,7 +17,8 @@ import (
 
 // This file connects durable functions, which package replay runs, to attempts and the work stream.
 
-// isFunction reports whether the attempt runs a durable function, whose timeouts apply to each step.
+// isFunction reports whether the attempt runs a durable function, whose timeouts apply to each
+// step.
 func (a *Attempt) isFunction() bool {
 	task := a.Task()
 	return task != nil && task.Function
@@ -88,8 +88,8 @@ func (f *functionAttempt) failureOf(failure *apiv1.Failure) {
 	}
 }
 
-// addBegun completes a report with the step that a strict function leaves unrecorded, so that no other code
-// takes its place.
+// addBegun completes a report with the step that a strict function leaves unrecorded, so that no
+// other code takes its place.
 func (f *functionAttempt) addBegun(r *apiv1.Report) {
 	if step := f.begun.Load(); step != nil && r != nil && f.Strict() {
 		r.Begun = step.Proto()
@@ -122,7 +122,8 @@ func (f *functionAttempt) ClusterVersion() uint32 { return f.session.clusterVers
 func (f *functionAttempt) Warn(text string, deviation bool) {
 	if deviation {
 		defer f.replaying.Store(f.replaying.Swap(false))
-		f.WarnOfMistake("the function departs from its journal and continues; durable.Define would hold the job", "reason", text)
+		f.WarnOfMistake("the function departs from its journal and continues; durable.Define would hold the job",
+			"reason", text)
 		return
 	}
 	warn.Once(f.session.log, f.msg.Kind, text, "task", f.msg.Kind, "job", f.msg.Job)
@@ -164,8 +165,10 @@ func (f *functionAttempt) reportStep() {
 	if step := f.step.Load(); step != nil {
 		p.Step = step.Proto()
 	}
-	s.progress[f.fence], f.progress, s.logs.due = p, p, true
-	s.wakeUp()
+	f.progress = p
+	s.sender.progress[f.fence] = p
+	s.sender.flushDue = true
+	s.sender.wakeUp()
 }
 
 func (f *functionAttempt) Panicked(value any, stack []byte) error {
@@ -187,11 +190,8 @@ func (f *functionAttempt) Store(doc []byte) (*apiv1.Value, error) {
 func (f *functionAttempt) List(q *apiv1.ListJournalRequest) (page *apiv1.ListJournalResponse, err error) {
 	c := f.session.client
 	q.Id, q.Namespace, q.Step = f.msg.Job, c.Namespace(), f.msg.Step
-	err = c.CallForTask(f.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListJournal(ctx, q)
-		if err == nil {
-			page = res
-		}
+	err = c.CallForTask(f.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
+		page, err = api.ListJournal(ctx, q)
 		return err
 	})
 	return page, err
@@ -235,8 +235,9 @@ func (f *functionAttempt) Write(w *apiv1.JournalWrite) (yield bool, err error) {
 	s := f.session
 	f.sequence++
 	w.Fence, w.Task, w.Sequence = f.msg.Fence, f.msg.Task, f.sequence
-	pending, started := &journalWrite{attempt: f.Attempt, msg: w, answered: make(chan struct{})}, time.Now()
-	s.queueWrite(pending)
+	pending := &journalWrite{attempt: f.Attempt, msg: w, answered: make(chan struct{})}
+	started := time.Now()
+	s.journal.add(pending)
 	select {
 	case <-pending.answered:
 		f.inWrites.Add(int64(time.Since(started)))
@@ -285,101 +286,6 @@ func (a *Attempt) timeInWrites() time.Duration {
 		return time.Duration(f.inWrites.Load())
 	}
 	return 0
-}
-
-// journalWrite is a write for which a function waits. Until answered is closed, session.mu guards
-// the fields after it.
-type journalWrite struct {
-	attempt  *Attempt
-	msg      *apiv1.JournalWrite
-	answered chan struct{}
-	lent     bool // see session.lend
-	ack      *apiv1.Ack
-	yield    bool // the function must give up its attempt; see answerWrite
-}
-
-// answerWrite lets the function of an acknowledged write continue. Precondition: mu is held.
-func (s *session) answerWrite(w *journalWrite, withoutSlot bool) {
-	// A lease that has already run out would not stop a function that has just become exclusive.
-	w.yield = withoutSlot || s.draining || (w.attempt.compensated && s.leaseOver())
-	close(w.answered)
-}
-
-// journalQueue holds a session's unanswered writes, as the session holds its reports. Guarded by
-// session.mu.
-type journalQueue struct {
-	all            map[fence]*journalWrite
-	waiting, later []*apiv1.JournalWrite
-}
-
-func (s *session) queueWrite(w *journalWrite) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	q := &s.journals
-	if q.all == nil {
-		q.all = make(map[fence]*journalWrite)
-	}
-	q.all[w.attempt.fence], q.waiting = w, append(q.waiting, w.msg)
-	// The leader marks only the next assignment, and the step to compensate may run in this one.
-	if slices.ContainsFunc(w.msg.Records, replay.IsCompensation) {
-		w.attempt.compensated = true
-	}
-	if w.msg.StepTimeoutMs == 0 { // without its slot, the function would have to repeat this write
-		s.lend(w)
-	}
-	s.wakeUp()
-}
-
-// resendWrites queues all writes for a new stream. Precondition: mu is held.
-func (s *session) resendWrites() {
-	q := &s.journals
-	q.waiting, q.later = nil, nil
-	for f, w := range q.all {
-		if s.oversized[f].write == nil {
-			q.waiting = append(q.waiting, w.msg)
-		}
-	}
-}
-
-// maxWriteBytes is the size of the writes after which a message takes no more of them.
-const maxWriteBytes = 256 << 10
-
-// takeWrites moves as many waiting writes to m as fit. Each follows the log lines of its attempt,
-// because it may end the lease. It returns their size. Precondition: mu is held.
-func (s *session) takeWrites(m *apiv1.WorkRequest) (size int) {
-	q := &s.journals
-	n := 0
-	for most := s.reportsPerMessage(); n < len(q.waiting) && n < most && size < maxWriteBytes; n++ {
-		w := q.waiting[n]
-		size += w.SizeVT()
-		if !w.Suspend && w.NextInput == nil {
-			continue
-		}
-		if b := s.logs.take(fenceOf(w.Fence)); b != nil {
-			m.Logs, size = append(m.Logs, b.msg), size+b.size
-		}
-	}
-	if n > 0 {
-		m.JournalWrites, q.waiting = q.waiting[:n:n], q.waiting[n:]
-	}
-	return size
-}
-
-// acknowledgeWrite handles the response to a write. Precondition: mu is held.
-func (s *session) acknowledgeWrite(ack *apiv1.Ack) {
-	q, f := &s.journals, fenceOf(ack.Fence)
-	switch w := q.all[f]; {
-	case w == nil || w.msg.Sequence != ack.JournalWrite: // it was sent twice
-	case ack.Code == "AGAIN": // its log entry had no work budget left
-		q.waiting = append(q.waiting, w.msg)
-		s.wakeUp()
-	case !ack.Accepted && isTransient(ack.Code):
-		q.later = append(q.later, w.msg)
-	default:
-		delete(q.all, f)
-		w.ack = ack
-		s.reclaim(w)
-	}
 }
 
 // ReadReceipt returns the document of apiv1.JournalRef.receipt for the running step.

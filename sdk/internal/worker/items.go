@@ -77,12 +77,6 @@ func (b *itemBatch) bytes() (n int) {
 
 func (b *itemBatch) fence(i int) fence { return b.owner.fence.after(i) }
 
-func (f fence) after(i int) fence { return fence{f.index, f.pos + uint32(i)} }
-
-func taskAfter(t *apiv1.Task, i int) *apiv1.Task {
-	return &apiv1.Task{Job: t.Job, Step: t.Step, Shard: t.Shard + uint64(i)}
-}
-
 func (b *itemBatch) released(i int) *apiv1.Report {
 	return released(b.fence(i).proto(), taskAfter(b.owner.msg.Task, i))
 }
@@ -125,7 +119,7 @@ func (b *itemBatch) run() {
 	defer func() {
 		if a != nil { // the handler called runtime.Goexit, as t.FailNow does
 			b.advance(a, nil, a.outcome(nil, errGoexit), 0)
-			b.owner.session.begin(b.owner)
+			b.owner.session.pool.start(b.owner)
 		}
 	}()
 	began := time.Now()
@@ -169,7 +163,8 @@ func (b *itemBatch) advance(a *Attempt, result []byte, r *apiv1.Report, took tim
 		b.releaseUnstarted()
 	}
 	if b.at < b.end {
-		b.current, b.since = b.attempt(b.at), time.Now()
+		b.current = b.attempt(b.at)
+		b.since = time.Now()
 	}
 	return b.current
 }
@@ -188,7 +183,7 @@ func (b *itemBatch) record(a *Attempt, result []byte, r *apiv1.Report, took time
 	if c := s.stats[a.msg.Kind]; c != nil {
 		c.add(o, took)
 	}
-	delete(s.progress, a.fence)
+	delete(s.sender.progress, a.fence)
 	if !a.reported.CompareAndSwap(false, true) { // already released
 		b.flush()
 		b.at++
@@ -207,7 +202,7 @@ func (b *itemBatch) record(a *Attempt, result []byte, r *apiv1.Report, took time
 	b.at++
 	// The revocation of another item may have interrupted this one just before its own arrived.
 	if r != nil && !(r.GetRelease() && a.leaseLost.Load()) {
-		s.post(a.fence, r)
+		s.reports.post(a.fence, r)
 	}
 }
 
@@ -215,7 +210,8 @@ func (b *itemBatch) record(a *Attempt, result []byte, r *apiv1.Report, took time
 func (b *itemBatch) flush() {
 	if n := len(b.results); n > 0 {
 		from := b.at - n
-		b.owner.session.post(b.fence(from), &apiv1.Report{Fence: b.fence(from).proto(), Task: taskAfter(b.owner.msg.Task, from), Items: b.results})
+		r := &apiv1.Report{Fence: b.fence(from).proto(), Task: taskAfter(b.owner.msg.Task, from), Items: b.results}
+		b.owner.session.reports.post(b.fence(from), r)
 		b.results, b.size = nil, 0
 	}
 }
@@ -244,7 +240,7 @@ func (b *itemBatch) firstUnstarted() int {
 func (b *itemBatch) releaseUnstarted() {
 	for i := b.firstUnstarted(); i < b.end; i++ {
 		if !b.lost[i] {
-			b.owner.session.post(b.fence(i), b.released(i))
+			b.owner.session.reports.post(b.fence(i), b.released(i))
 		}
 	}
 	b.dropUnstarted()
@@ -258,7 +254,7 @@ func (b *itemBatch) dropUnstarted() { b.end = min(b.end, b.firstUnstarted()) }
 func (b *itemBatch) release() {
 	b.flush()
 	if b.current != nil && b.current.reported.CompareAndSwap(false, true) {
-		b.owner.session.post(b.current.fence, b.released(b.at))
+		b.owner.session.reports.post(b.current.fence, b.released(b.at))
 	}
 	b.releaseUnstarted()
 }
@@ -292,10 +288,10 @@ func (b *itemBatch) finish() (next *Attempt) {
 	b.flush()
 	delete(s.running, b.owner.fence)
 	if l := b.owner.lane; l != nil && b.owner.hasSlot {
-		l.n += b.at - 1 // session.freeSlot counts one more
+		l.n += b.at - 1 // scheduler.freeSlot counts one more
 	}
-	next = s.freeSlot(b.owner, time.Since(b.began))
-	s.noteChange()
+	next = s.scheduler.freeSlot(b.owner, time.Since(b.began))
+	s.shutdown.noteChange()
 	b.owner.cancel(nil)
 	return next
 }
@@ -311,42 +307,15 @@ func (b *itemBatch) revoke(f fence, cause error) {
 		b.lost[i] = true
 	}
 	switch {
-	case s.withdraw(b.owner):
-		s.releaseUnstarted(b.owner)
+	case s.scheduler.withdraw(b.owner):
+		s.scheduler.releaseUnstarted(b.owner)
 	case i < b.at, i >= b.end: // the item has finished or was released; the leader decides about its report
 	default:
 		if lost && b.current != nil && i == b.at {
 			b.current.leaseLost.Store(true)
-			s.vacate(b.owner)
+			s.scheduler.vacate(b.owner)
 		}
 		b.owner.cancel(cause)
-		s.watch(b.owner)
-	}
-}
-
-// batchOf returns the running batch that contains the lease f, or nil. Precondition: mu is held.
-func (s *session) batchOf(f fence) *itemBatch {
-	for _, a := range s.running {
-		if b := a.batch; b != nil && f.index == a.fence.index && f.pos >= a.fence.pos && f.pos < a.fence.pos+uint32(len(b.inputs)) {
-			return b
-		}
-	}
-	return nil
-}
-
-// runs reports whether an attempt has not ended. Precondition: mu is held.
-func (s *session) runs(a *Attempt) bool {
-	if a.partOf != nil {
-		return a.partOf.current == a
-	}
-	return s.running[a.fence] == a
-}
-
-// splitReport queues a separate report for each result in r. Precondition: mu is held.
-func (s *session) splitReport(r *apiv1.Report) {
-	f := fenceOf(r.Fence)
-	for i, result := range r.Items {
-		outcome := &apiv1.Report_Result{Result: &apiv1.Value{Inline: result}}
-		s.post(f.after(i), &apiv1.Report{Fence: f.after(i).proto(), Task: taskAfter(r.Task, i), Outcome: outcome})
+		s.watchdog.watch(b.owner)
 	}
 }

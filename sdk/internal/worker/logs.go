@@ -16,7 +16,8 @@ import (
 func (a *Attempt) Logger() *slog.Logger {
 	m := a.msg
 	w := a.session.worker
-	local := w.TaskLogger.With("worker", w.Name, "job", m.Job, "step", m.Step, "shard", m.Task.GetShard(), "attempt", m.Attempt)
+	local := w.TaskLogger.With("worker", w.Name,
+		"job", m.Job, "step", m.Step, "shard", m.Task.GetShard(), "attempt", m.Attempt)
 	t := &taskText{}
 	t.handler = slog.NewTextHandler(&t.buf, &slog.HandlerOptions{Level: slog.LevelInfo})
 	return slog.New(&logHandler{a: a, local: local.Handler(), text: t, attrs: t.handler})
@@ -47,7 +48,8 @@ func (h *logHandler) Enabled(ctx context.Context, l slog.Level) bool {
 
 func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
 	if h.sends(r.Level) {
-		h.a.session.appendLog(h.a, &apiv1.LogLine{TimeMs: r.Time.UnixMilli(), Level: int32(r.Level), Text: sdkerr.Clip(h.line(ctx, r), maxLogText)})
+		text := sdkerr.Clip(h.line(ctx, r), maxLogText)
+		h.a.session.logs.add(h.a, &apiv1.LogLine{TimeMs: r.Time.UnixMilli(), Level: int32(r.Level), Text: text})
 	}
 	if h.local.Enabled(ctx, r.Level) {
 		return h.local.Handle(ctx, r)
@@ -81,10 +83,9 @@ func (h *logHandler) WithGroup(name string) slog.Handler {
 
 const (
 	maxLogText    = 4 << 10
-	maxTaskLog    = 64 << 10    // buffered bytes per attempt
-	maxSessionLog = 2 << 20     // buffered bytes per worker
-	maxLogMessage = 256 << 10   // bytes per message, plus the lines that go with its reports
-	flushInterval = time.Second // how long lines and progress are buffered
+	maxTaskLog    = 64 << 10  // buffered bytes per attempt
+	maxSessionLog = 2 << 20   // buffered bytes per worker
+	maxLogMessage = 256 << 10 // bytes per message, plus the lines that go with its reports
 )
 
 // logLines are the unsent lines of one attempt. Beyond maxTaskLog, the oldest are dropped.
@@ -109,25 +110,21 @@ func (b *logLines) add(l *apiv1.LogLine) (grown int) {
 
 // logBuffer holds the unsent lines of a session's attempts.
 type logBuffer struct {
-	all   map[fence]*logLines
-	size  int
-	timer *time.Timer // runs while something is buffered
-	due   bool        // lines or progress have waited for flushInterval
+	session *session
+	all     map[fence]*logLines
+	size    int
 }
 
-// appendLog buffers a line of an attempt.
-func (s *session) appendLog(a *Attempt, l *apiv1.LogLine) {
+// add buffers a line of an attempt.
+func (o *logBuffer) add(a *Attempt, l *apiv1.LogLine) {
+	s := o.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.runs(a) {
 		return // the attempt has ended
 	}
-	o := &s.logs
 	b := o.all[a.fence]
 	if b == nil {
-		if o.all == nil {
-			o.all = map[fence]*logLines{}
-		}
 		b = &logLines{msg: &apiv1.TaskLog{Fence: a.msg.Fence, Task: a.msg.Task}}
 		o.all[a.fence] = b
 	}
@@ -136,22 +133,7 @@ func (s *session) appendLog(a *Attempt, l *apiv1.LogLine) {
 		return
 	}
 	o.size += b.add(l)
-	s.flushSoon()
-}
-
-// flushSoon ensures that buffered lines and progress are sent within flushInterval. Precondition:
-// mu is held.
-func (s *session) flushSoon() {
-	if s.logs.timer == nil {
-		s.logs.timer = time.AfterFunc(flushInterval, s.flushNow)
-	}
-}
-
-func (s *session) flushNow() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.logs.due, s.logs.timer = true, nil
-	s.wakeUp()
+	s.sender.flushSoon()
 }
 
 // take removes and returns the lines of an attempt, or nil.
@@ -164,10 +146,9 @@ func (o *logBuffer) take(f fence) *logLines {
 	return b
 }
 
-// takeLogs adds as many buffered lines to m as fit. takeReports has already added those of the
+// takeSome adds as many buffered lines to m as fit. reportQueue.take has already added those of the
 // tasks that m reports. Precondition: mu is held.
-func (s *session) takeLogs(m *apiv1.WorkRequest) {
-	o := &s.logs
+func (o *logBuffer) takeSome(m *apiv1.WorkRequest) {
 	size := 0
 	for f := range o.all {
 		if size > maxLogMessage {
@@ -178,12 +159,12 @@ func (s *session) takeLogs(m *apiv1.WorkRequest) {
 		m.Logs = append(m.Logs, b.msg)
 	}
 	if len(o.all) > 0 {
-		s.flushSoon()
+		o.session.sender.flushSoon()
 	}
 }
 
-// WarnOfMistake reports a mistake in a handler to the job's log. It also reaches the process's log, once for
-// each task, even if the worker does not copy task logs there.
+// WarnOfMistake reports a mistake in a handler to the job's log. It also reaches the process's log,
+// once for each task, even if the worker does not copy task logs there.
 func (a *Attempt) WarnOfMistake(message string, args ...any) {
 	a.Logger().Warn(message, args...)
 	if w := a.session.worker; w.TaskLogger != w.Logger {

@@ -13,6 +13,12 @@ import (
 // the limit may be raised, so the worker sets that one aside and sends the others. Each heartbeat
 // tries only the smallest, because a proxy may block a client that causes many errors.
 
+// oversizedParts holds what is set aside, by attempt.
+type oversizedParts struct {
+	session *session
+	all     map[fence]oversized
+}
+
 // oversized is a report or a journal write that is set aside until it is answered.
 type oversized struct {
 	report *apiv1.Report
@@ -22,65 +28,69 @@ type oversized struct {
 
 // setAside takes the only report or journal write out of a message that is too large. A report
 // of several items is queued again as one report for each.
-func (s *session) setAside(m *apiv1.WorkRequest) {
+func (op *oversizedParts) setAside(m *apiv1.WorkRequest) {
+	s := op.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, w := range m.JournalWrites {
 		f := fenceOf(w.Fence)
-		if pending := s.journals.all[f]; pending != nil && pending.msg == w {
-			s.oversized[f] = oversized{write: w, size: w.SizeVT()}
-			s.warnOversized(w.Task)
+		if pending := s.journal.all[f]; pending != nil && pending.msg == w {
+			op.all[f] = oversized{write: w, size: w.SizeVT()}
+			op.warn(w.Task)
 		}
 	}
 	for _, r := range m.Reports {
-		s.setReportAside(r)
+		op.setReportAside(r)
 	}
 	m.Reports, m.JournalWrites = nil, nil
 }
 
 // Precondition: mu is held.
-func (s *session) setReportAside(r *apiv1.Report) {
+func (op *oversizedParts) setReportAside(r *apiv1.Report) {
+	s := op.session
 	f := fenceOf(r.Fence)
-	if s.reports[f] != r {
+	if s.reports.all[f] != r {
 		return
 	}
-	delete(s.finalLogs, f) // they went ahead of the report
+	delete(s.reports.finalLogs, f) // they went ahead of the report
 	if r.Items != nil {
-		delete(s.reports, f)
-		s.splitReport(r)
+		delete(s.reports.all, f)
+		s.reports.split(r)
 		return
 	}
-	s.oversized[f] = oversized{report: r, size: r.SizeVT()}
-	s.warnOversized(r.Task)
+	op.all[f] = oversized{report: r, size: r.SizeVT()}
+	op.warn(r.Task)
 }
 
 // Without this warning, the job would seem to hang in its task.
-func (s *session) warnOversized(task *apiv1.Task) {
-	if !s.client.IsTransferWarningDue() {
+func (op *oversizedParts) warn(task *apiv1.Task) {
+	if !op.session.client.IsTransferWarningDue() {
 		return
 	}
-	s.log.Warn("a result cannot be delivered; still retrying", "job", jobOfTask(task), "error", wire.ErrBodyTooLarge)
+	op.session.log.Warn("a result cannot be delivered; still retrying",
+		"job", jobOfTask(task), "error", wire.ErrBodyTooLarge)
 }
 
 // warnOfUnrecorded names the steps of a dropped write, whose effects the cluster will not know of.
-func (s *session) warnOfUnrecorded(w *apiv1.JournalWrite) {
+func (op *oversizedParts) warnOfUnrecorded(w *apiv1.JournalWrite) {
 	for _, r := range w.Records {
 		if r.Kind != "step" {
 			continue
 		}
-		s.log.Warn("a step has run, but is not recorded: if the job continues, the step may run again; "+
+		op.session.log.Warn("a step has run, but is not recorded: if the job continues, the step may run again; "+
 			"otherwise its effect stays, unless durable.CompensateWithKey came before the step",
 			"job", jobOfTask(w.Task), "step", r.Name, "error", wire.ErrBodyTooLarge)
 	}
 }
 
-// warnOfOversizedWrites is for a drain that ends before they could be sent.
-func (s *session) warnOfOversizedWrites() {
+// warnOfWrites is for a drain that ends before they could be sent.
+func (op *oversizedParts) warnOfWrites() {
+	s := op.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, o := range s.oversized {
+	for _, o := range op.all {
 		if o.write != nil {
-			s.warnOfUnrecorded(o.write)
+			op.warnOfUnrecorded(o.write)
 		}
 	}
 }
@@ -91,17 +101,18 @@ func jobOfTask(task *apiv1.Task) string {
 	return job.String()
 }
 
-// retryOversized queues the smallest of what was set aside. Precondition: mu is held.
-func (s *session) retryOversized() {
+// retry queues the smallest of what was set aside. Precondition: mu is held.
+func (op *oversizedParts) retry() {
+	s := op.session
 	var next oversized
-	for _, o := range s.oversized {
+	for _, o := range op.all {
 		if next.size == 0 || o.size < next.size {
 			next = o
 		}
 	}
-	switch q := &s.journals; {
-	case next.report != nil && !slices.Contains(s.waiting, next.report):
-		s.waiting = append(s.waiting, next.report)
+	switch q := &s.journal; {
+	case next.report != nil && !slices.Contains(s.reports.waiting, next.report):
+		s.reports.waiting = append(s.reports.waiting, next.report)
 	case next.write != nil && !slices.Contains(q.waiting, next.write):
 		q.waiting = append(q.waiting, next.write)
 	}
@@ -109,26 +120,26 @@ func (s *session) retryOversized() {
 
 // noteAnswered tries the next one at once if the answered one had been set aside. Precondition: mu
 // is held.
-func (s *session) noteAnswered(ack *apiv1.Ack) {
+func (op *oversizedParts) noteAnswered(ack *apiv1.Ack) {
 	f := fenceOf(ack.Fence)
-	if o, ok := s.oversized[f]; ok && o.write.GetSequence() == ack.JournalWrite {
-		delete(s.oversized, f)
-		s.retryOversized()
-		s.wakeUp()
+	if o, ok := op.all[f]; ok && o.write.GetSequence() == ack.JournalWrite {
+		delete(op.all, f)
+		op.retry()
+		op.session.sender.wakeUp()
 	}
 }
 
-// dropOversized frees the slot of a revoked attempt. Its work has run, so it ends like one whose
+// drop frees the slot of a revoked attempt. Its work has run, so it ends like one whose
 // upload was given up. Precondition: mu is held.
-func (s *session) dropOversized(f fence) {
-	o := s.oversized[f]
-	delete(s.oversized, f)
+func (op *oversizedParts) drop(f fence) {
+	o := op.all[f]
+	delete(op.all, f)
 	switch {
 	case o.report != nil:
-		s.post(f, lostLease(o.report.Fence, o.report.Task))
+		op.session.reports.post(f, lostLease(o.report.Fence, o.report.Task))
 	case o.write != nil:
-		s.warnOfUnrecorded(o.write)
-		s.acknowledgeWrite(&apiv1.Ack{
+		op.warnOfUnrecorded(o.write)
+		op.session.journal.acknowledge(&apiv1.Ack{
 			Fence: o.write.Fence, JournalWrite: o.write.Sequence, Code: "STALE", Message: "the attempt has ended",
 		})
 	}

@@ -56,7 +56,7 @@ func pollThrough(t *testing.T, proxy apiv1connect.FanfoldClient) *polledWork {
 // beat sends a heartbeat, and whatever follows from it.
 func beat(t *testing.T, link *polledWork) {
 	t.Helper()
-	for m := link.session.take(true); m != nil; m = link.session.take(false) {
+	for m := link.session.sender.take(true); m != nil; m = link.session.sender.take(false) {
 		if err := link.Send(m); err != nil {
 			t.Fatal(err)
 		}
@@ -70,14 +70,14 @@ func TestPolledWork_SetsAsideWhatAProxyRejects(t *testing.T) {
 		s := link.session
 		report := func(index uint64, r *apiv1.Report) {
 			r.Fence, r.Task = &apiv1.Fence{Index: index}, &apiv1.Task{}
-			s.post(fenceOf(r.Fence), r)
+			s.reports.post(fenceOf(r.Fence), r)
 		}
 		write := func(index uint64, size int) *journalWrite {
 			msg := &apiv1.JournalWrite{Fence: &apiv1.Fence{Index: index}, Sequence: 1}
 			msg.NextInput = &apiv1.Value{Inline: make([]byte, size)}
 			a := &Attempt{session: s, fence: fenceOf(msg.Fence)}
 			w := &journalWrite{attempt: a, msg: msg, answered: make(chan struct{})}
-			s.queueWrite(w)
+			s.journal.add(w)
 			return w
 		}
 		report(1, &apiv1.Report{Outcome: &apiv1.Report_Result{Result: &apiv1.Value{Inline: make([]byte, 3000)}}})
@@ -100,7 +100,7 @@ func TestPolledWork_SetsAsideWhatAProxyRejects(t *testing.T) {
 
 		var logged strings.Builder
 		s.log = slog.New(slog.NewTextHandler(&logged, nil))
-		s.warnOfOversizedWrites()
+		s.oversized.warnOfWrites()
 		if !strings.Contains(logged.String(), "step=charge") {
 			t.Errorf("the end of a drain has logged %q, want a warning of the step", &logged)
 		}

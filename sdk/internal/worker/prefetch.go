@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"slices"
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -52,36 +51,6 @@ type lane struct {
 	full  bool
 }
 
-// place starts an attempt, or queues it until its lane has a free slot. Precondition: mu is held.
-func (s *session) place(a *Attempt) {
-	s.running[a.fence] = a
-	l := s.lanes[a.msg.Queue]
-	if l == nil { // the queues share slots
-		s.begin(a)
-		return
-	}
-	a.lane = l
-	if l.busy < l.slots {
-		l.take(a)
-		s.begin(a)
-		return
-	}
-	a.waitingSince = time.Now()
-	l.waiting = append(l.waiting, a)
-	s.watchWaits(l)
-}
-
-// watchWaits starts a lane's timer when its first attempt has begun to wait. Precondition: mu is held.
-func (s *session) watchWaits(l *lane) {
-	switch {
-	case len(l.waiting)+len(l.resuming) > 1:
-	case l.timer == nil:
-		l.timer = time.AfterFunc(prefetchHold, func() { s.overdue(l) })
-	default:
-		l.timer.Reset(prefetchHold)
-	}
-}
-
 // take gives a slot to an attempt.
 func (l *lane) take(a *Attempt) {
 	a.hasSlot = true
@@ -92,72 +61,6 @@ func (l *lane) take(a *Attempt) {
 	}
 	l.busy++
 	l.full = l.full || l.busy+l.lent >= l.slots
-}
-
-// freeSlot frees the slot of a finished attempt, and returns the waiting attempt that inherits it,
-// if any. Precondition: mu is held.
-func (s *session) freeSlot(a *Attempt, took time.Duration) *Attempt {
-	s.unwatch(a)
-	l := a.lane
-	if l == nil || (!a.hasSlot && a.function.Load() == nil) {
-		return nil
-	}
-	if a.hasSlot {
-		a.hasSlot = false
-		l.busy--
-	}
-	l.n++
-	l.took += took - a.timeInWrites()
-	l.bytes += a.size
-	if l.n >= max(prefetchSample, min(l.slots, l.limit)) && l.adapt(time.Now()) {
-		s.wakeUp()
-	}
-	return s.promote(l)
-}
-
-// vacate frees the slot of an attempt that has lost its lease but is still running. The leader
-// considers the slot free, and the task that it sends next must not wait for a handler that may
-// never return. Precondition: mu is held.
-func (s *session) vacate(a *Attempt) {
-	if a.lane == nil || !a.hasSlot {
-		return
-	}
-	a.hasSlot = false
-	a.lane.busy--
-	s.vacant = append(s.vacant, a.lane)
-}
-
-// fillVacated gives vacated slots to waiting attempts. Call it after all revokes of a message.
-// Precondition: mu is held.
-func (s *session) fillVacated() {
-	for _, l := range s.vacant {
-		if b := s.promote(l); b != nil {
-			s.begin(b)
-		}
-	}
-	s.vacant = s.vacant[:0]
-}
-
-// promote gives a free slot to the longest-waiting attempt. It returns that attempt if the caller
-// must start it, and otherwise nil. Precondition: mu is held.
-func (s *session) promote(l *lane) *Attempt {
-	for len(l.resuming) > 0 && l.busy < l.slots && (len(l.waiting) == 0 || !l.waiting[0].waitingSince.Before(l.resuming[0].attempt.waitingSince)) {
-		w := l.resuming[0]
-		l.resuming[0], l.resuming = nil, l.resuming[1:]
-		s.resume(w)
-	}
-	if len(l.waiting) == 0 || l.busy >= l.slots {
-		return nil
-	}
-	if s.leaseOver() { // the process was paused; other workers may have the tasks
-		s.releaseAllUnstarted()
-		return nil
-	}
-	b := l.waiting[0]
-	l.waiting[0] = nil
-	l.waiting = l.waiting[1:]
-	l.take(b)
-	return b
 }
 
 // adapt ends a measurement and updates the prefetch count. It reports whether the leader must be
@@ -179,7 +82,8 @@ func (l *lane) adapt(now time.Time) bool {
 	case want == l.asked:
 		return false
 	}
-	l.asked, l.changed = want, true
+	l.asked = want
+	l.changed = true
 	return true
 }
 
@@ -199,87 +103,6 @@ func (l *lane) want() int {
 	return want
 }
 
-// overdue releases a lane's prefetched tasks once the oldest has waited for prefetchHold, makes its
-// resuming functions yield, and suspends prefetching.
-func (s *session) overdue(l *lane) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var waited time.Duration
-	if len(l.waiting) > 0 {
-		waited = time.Since(l.waiting[0].waitingSince)
-	} else if len(l.resuming) == 0 {
-		return
-	}
-	if len(l.resuming) > 0 {
-		waited = max(waited, time.Since(l.resuming[0].attempt.waitingSince))
-	}
-	if waited < prefetchHold {
-		l.timer.Reset(prefetchHold - waited)
-		return
-	}
-	for _, w := range l.resuming {
-		s.answerWrite(w, true)
-	}
-	l.resuming = nil
-	s.log.Debug("releasing prefetched tasks because the running tasks are slow", "queue", l.queue, "tasks", len(l.waiting))
-	s.releaseWaiting(l)
-	l.suspend()
-	s.noteChange()
-}
-
-// A durable function spends most of a short step waiting for the commit of its journal write. It
-// lends its slot for that time, so that prefetched tasks can use it and the writes share log entries.
-
-// lend frees the slot of a function until reclaim. Precondition: mu is held.
-func (s *session) lend(w *journalWrite) {
-	a, l := w.attempt, w.attempt.lane
-	if l == nil || !a.hasSlot {
-		return
-	}
-	a.hasSlot, w.lent = false, true
-	l.busy--
-	l.lent++
-	if b := s.promote(l); b != nil {
-		s.begin(b)
-	}
-}
-
-// reclaim lets a function continue after its write, as soon as it has a slot again. Precondition: mu
-// is held.
-func (s *session) reclaim(w *journalWrite) {
-	a, l := w.attempt, w.attempt.lane
-	if w.lent {
-		l.lent--
-	}
-	switch {
-	case l == nil:
-		s.answerWrite(w, false)
-	case l.busy < l.slots || s.isOver(w):
-		s.resume(w)
-	default:
-		a.waitingSince = time.Now()
-		l.resuming = append(l.resuming, w)
-		s.watchWaits(l)
-	}
-}
-
-// resume gives a function a free slot, unless its attempt is over, and lets it continue.
-// Precondition: mu is held.
-func (s *session) resume(w *journalWrite) {
-	over := s.isOver(w)
-	if !over {
-		w.attempt.lane.take(w.attempt)
-	}
-	s.answerWrite(w, over)
-}
-
-// isOver reports whether the attempt of an acknowledged write has ended. Precondition: mu is held.
-func (s *session) isOver(w *journalWrite) bool {
-	a := w.attempt
-	endedByWrite := w.ack.Accepted && (w.msg.Suspend || w.msg.NextInput != nil)
-	return endedByWrite || a.leaseLost.Load() || s.running[a.fence] != a
-}
-
 // suspend turns prefetching off until a measurement finds short tasks again, and halves it for an
 // exponentially growing pause. Tasks also become overdue when none is slow, because the worker has
 // fewer CPUs than slots. Turning it off for the whole pause would cost most of the throughput then.
@@ -287,7 +110,8 @@ func (l *lane) suspend() {
 	if l.asked > 0 { // otherwise the tasks were already on their way
 		l.ceiling = l.asked / 2
 	}
-	l.asked, l.changed = 0, true
+	l.asked = 0
+	l.changed = true
 	now := time.Now()
 	if now.Before(l.until) {
 		return
@@ -299,62 +123,12 @@ func (l *lane) suspend() {
 	l.until = now.Add(l.pause)
 }
 
-// releaseWaiting releases all prefetched tasks of a lane. Precondition: mu is held.
-func (s *session) releaseWaiting(l *lane) {
-	for _, a := range l.waiting {
-		s.releaseUnstarted(a)
-	}
-	l.waiting = nil
-}
-
-// releaseUnstarted releases an attempt that has not started. Precondition: mu is held.
-func (s *session) releaseUnstarted(a *Attempt) {
-	s.dismiss(a, nil)
-	if a.batch != nil {
-		a.batch.releaseUnstarted()
-		return
-	}
-	s.post(a.fence, unstarted(a.msg.Fence, a.msg.Task))
-}
-
-// dismiss drops an attempt that has not started, without a report. Precondition: mu is held.
-func (s *session) dismiss(a *Attempt, cause error) {
-	a.reported.Store(true)
-	a.cancel(cause)
-	delete(s.running, a.fence)
-}
-
-// releaseAllUnstarted releases all tasks that have not started. Precondition: mu is held.
-func (s *session) releaseAllUnstarted() {
-	for _, l := range s.lanes {
-		s.releaseWaiting(l)
-	}
-	for _, a := range s.running {
-		if a.batch != nil {
-			a.batch.releaseUnstarted()
-		}
-	}
-}
-
-// withdraw removes an attempt from its lane's waiting list, and reports whether it was there.
-// Precondition: mu is held.
-func (s *session) withdraw(a *Attempt) bool {
-	if a.lane == nil || a.hasSlot {
-		return false
-	}
-	i := slices.Index(a.lane.waiting, a)
-	if i < 0 {
-		return false
-	}
-	a.lane.waiting = slices.Delete(a.lane.waiting, i, i+1)
-	return true
-}
-
 // takePrefetch adds the changed prefetch counts to m. Precondition: mu is held.
-func (s *session) takePrefetch(m *apiv1.WorkRequest) {
-	for _, l := range s.lanes {
-		if l.changed && !s.draining {
-			l.changed, l.sent = false, true
+func (sc *scheduler) takePrefetch(m *apiv1.WorkRequest) {
+	for _, l := range sc.lanes {
+		if l.changed && !sc.session.shutdown.draining {
+			l.changed = false
+			l.sent = true
 			m.Prefetch = append(m.Prefetch, &apiv1.QueueSlots{Queue: l.queue, Slots: uint32(l.asked)})
 		}
 	}
@@ -362,8 +136,8 @@ func (s *session) takePrefetch(m *apiv1.WorkRequest) {
 
 // resetPrefetch prepares for a new stream. A resumed session sends its counts again, because they
 // may have been lost with the old stream. A new session starts at zero. Precondition: mu is held.
-func (s *session) resetPrefetch(resumed bool) {
-	for _, l := range s.lanes {
+func (sc *scheduler) resetPrefetch(resumed bool) {
+	for _, l := range sc.lanes {
 		if resumed {
 			l.changed = l.changed || l.sent
 		} else {

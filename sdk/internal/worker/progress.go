@@ -18,8 +18,7 @@ func (a *Attempt) Heartbeat() {
 		a.progress = &apiv1.Progress{Fence: a.fence.proto()}
 	}
 	if s.runs(a) {
-		s.progress[a.fence] = a.progress
-		s.flushSoon()
+		a.queueProgress(a.progress)
 	}
 }
 
@@ -33,11 +32,12 @@ func Awaiting(ctx context.Context, job string) (done func()) {
 	if !ok {
 		return func() {}
 	}
-	a.session.setAwaited(a, job, true)
-	return func() { a.session.setAwaited(a, job, false) }
+	a.setAwaited(job, true)
+	return func() { a.setAwaited(job, false) }
 }
 
-func (s *session) setAwaited(a *Attempt, job string, waits bool) {
+func (a *Attempt) setAwaited(job string, waits bool) {
+	s := a.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if waits {
@@ -53,12 +53,11 @@ func (s *session) setAwaited(a *Attempt, job string, waits bool) {
 	if waits {
 		p.Awaiting = job
 	}
-	s.progress[a.fence], a.progress = p, p
-	s.flushSoon()
+	a.queueProgress(p)
 }
 
-// copyProgress returns the latest report for a change, since the stream may be encoding the original.
-// Precondition: session.mu is held.
+// copyProgress returns the latest report for a change, since the stream may be encoding the
+// original. Precondition: session.mu is held.
 func (a *Attempt) copyProgress() *apiv1.Progress {
 	p := a.progress
 	return &apiv1.Progress{Fence: a.fence.proto(), Done: p.GetDone(), Total: p.GetTotal(), Note: p.GetNote(), Awaiting: p.GetAwaiting(), Step: p.GetStep()}
@@ -72,7 +71,13 @@ func (a *Attempt) SetProgress(done, total uint64, note string) {
 	defer s.mu.Unlock()
 	if s.runs(a) {
 		p.Awaiting, p.Step = a.progress.GetAwaiting(), a.progress.GetStep()
-		s.progress[a.fence], a.progress = p, p
-		s.flushSoon()
+		a.queueProgress(p)
 	}
+}
+
+// queueProgress makes p the latest report, and sends it soon. Precondition: mu is held.
+func (a *Attempt) queueProgress(p *apiv1.Progress) {
+	a.progress = p
+	a.session.sender.progress[a.fence] = p
+	a.session.sender.flushSoon()
 }

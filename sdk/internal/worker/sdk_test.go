@@ -16,7 +16,8 @@ func init() {
 		t.Helper()
 		quiet := slog.New(slog.DiscardHandler)
 		noDial := func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed } // for probes
-		client, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{"proxy.invalid:1"}, Logger: quiet, Dialer: noDial})
+		cfg := sdk.ClientConfig{Addresses: []string{"proxy.invalid:1"}, Logger: quiet, Dialer: noDial}
+		client, err := sdk.NewClient(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,82 +13,50 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
 )
 
-// session is a worker's state across reconnects: its running attempts, its unacknowledged reports,
-// and the expiry of its leases. connection.go connects it to the leader, and
-// shutdown.go ends it.
+// session is a worker's state across reconnects. It holds the running attempts, and passes the
+// leader's messages to its parts, each of which has one duty.
+//
+// One mutex guards the session and its parts, except for their channels and atomics: a task passes
+// through most of them, and a message needs a consistent view of all.
 type session struct {
-	worker         *Worker
-	client         Client
-	log            *slog.Logger
-	base           context.Context // parent of the tasks' contexts: Run's values without its cancellation
-	life           context.Context // ends with the session, which can be after Run has returned
-	end            context.CancelFunc
-	stopping       <-chan struct{} // closed when the context of Run is done
-	slots          int
-	work           chan *Attempt // passes an attempt to an idle goroutine
-	idlers         atomic.Int32
-	over           chan struct{} // closed when the session has ended
-	wake           chan struct{} // capacity 1; tells the sender that there is something to send
-	clusterVersion atomic.Uint32 // 0 until the first assignment
-	announced      atomic.Uint64 // the key of the last session for which announce was started
-	// changed, capacity 1, tells a drain that an attempt has ended or a report was answered.
-	changed chan struct{}
-	giveUp  chan error    // capacity 1; the worker is stuck and must exit
-	joining chan struct{} // capacity 1; full while a hello awaits its welcome
+	worker *Worker
+	client Client
+	log    *slog.Logger
+	base   context.Context // parent of the tasks' contexts: Run's values without its cancellation
+	life   context.Context // ends with the session, which can be after Run has returned
+	end    context.CancelFunc
+	over   chan struct{} // closed when the session has ended
 
-	failureLog    failureLog
-	knownIdentity atomic.Pointer[clusterIdentity] // nil unless a task has used package outbox
+	clusterVersion atomic.Uint32                   // 0 until the first assignment
+	knownIdentity  atomic.Pointer[clusterIdentity] // nil unless a task has used package outbox
 
-	mu      sync.Mutex // guards what follows
-	id      uint64
-	nonce   []byte    // identifies the next session to open
-	hellos  uint64    // how many have been sent
-	link    *workLink // the link that was welcomed last, or nil
-	running map[fence]*Attempt
-	lanes   map[string]*lane // by queue; nil if the queues share slots
-	extra   extraSlots
-	vacant  []*lane // lanes in which the current message has vacated a slot
-	// reports holds all unacknowledged reports. Those in waiting have not been sent on the current
-	// stream. Those in later were rejected temporarily, and are sent again with the next heartbeat.
-	reports        map[fence]*apiv1.Report
-	waiting, later []*apiv1.Report
-	oversized      map[fence]oversized
-	revokedReports map[fence]*apiv1.Report // see noteRevokedReport
-	resentSince    map[fence]time.Time     // of the large reports that the last link began with
-	uploads        map[fence][]byte        // the large results among the reports
-	progress       map[fence]*apiv1.Progress
-	journals       journalQueue
-	appends        appendCounts
-	logs           logBuffer                // unsent task logs
-	finalLogs      map[fence]*apiv1.TaskLog // final lines of finished tasks, resent with their reports until acknowledged
-	draining       bool                     // accept no more tasks
-	stopped        bool                     // the drain is over, but some tasks keep their leases
-	drainSent      bool                     // the current stream has been told about the drain
-	leaving        bool                     // send a goodbye once all reports are sent
-	goodbyeSent    bool                     // the goodbye has been sent
-	stale          int                      // reports rejected because their lease had expired
-	connected      bool                     // the leader has welcomed the current stream
-	stats          map[string]*taskStats    // by task, for Metrics; the map itself never changes
+	mu        sync.Mutex // guards what follows
+	id        uint64
+	link      *workLink // the link that was welcomed last, or nil
+	connected bool      // that link has not ended
+	running   map[fence]*Attempt
+	stats     map[string]*taskStats // by task, for Metrics; the map itself never changes
 
-	// failures holds the assignment of each unacknowledged failure, so that the task can be logged
-	// if the acknowledgment says that it is dead.
-	failures map[fence]*apiv1.Assignment
-	stuck    int // running attempts that are stuck
+	// Staying connected.
+	handshake handshake
+	announcer announcer
+	lease     lease
+	shutdown  shutdown
 
-	ttl, beat time.Duration
-	beatSent  time.Time // of the unacknowledged heartbeat, or zero
-	// leaseUntil is the earliest time at which the leader may reassign this session's tasks: the
-	// send time of the last acknowledged heartbeat plus the TTL.
-	leaseUntil   time.Time
-	lease        *time.Timer // fires at leaseUntil
-	beatsPaused  bool        // see pauseHeartbeats
-	stalledUntil time.Time   // see noteStall; zero once the stall is over
+	// Running attempts.
+	scheduler scheduler
+	extra     extraSlots
+	pool      goroutinePool
+	watchdog  watchdog
 
-	slow       slowUpload
-	copies     reportCopies
-	background *backgroundUpload // nil unless one is under way
-
-	outage outage
+	// Delivering their output.
+	sender    sender
+	reports   reportQueue
+	journal   journalQueue
+	logs      logBuffer
+	appends   appendCounts
+	oversized oversizedParts
+	slowLink  slowLink
 }
 
 // workerKey marks the contexts of a session and its tasks.
@@ -101,50 +68,60 @@ func InSession(ctx context.Context) bool { return ctx.Value(workerKey{}) != nil 
 func newSession(ctx context.Context, w *Worker) *session {
 	s := &session{
 		worker: w, client: w.Client, log: w.Logger.With("worker", w.Name),
-		base:     context.WithValue(context.WithoutCancel(ctx), workerKey{}, w),
-		stopping: ctx.Done(),
-		work:     make(chan *Attempt),
-		over:     make(chan struct{}),
-		wake:     make(chan struct{}, 1),
-		changed:  make(chan struct{}, 1),
-		giveUp:   make(chan error, 1),
-		joining:  make(chan struct{}, 1),
-		failures: map[fence]*apiv1.Assignment{},
-		nonce:    newNonce(),
-		running:  map[fence]*Attempt{}, reports: map[fence]*apiv1.Report{}, progress: map[fence]*apiv1.Progress{},
-		uploads: map[fence][]byte{}, oversized: map[fence]oversized{}, stats: make(map[string]*taskStats, len(w.Tasks)),
-		revokedReports: map[fence]*apiv1.Report{},
+		base:    context.WithValue(context.WithoutCancel(ctx), workerKey{}, w),
+		over:    make(chan struct{}),
+		running: map[fence]*Attempt{},
+		stats:   make(map[string]*taskStats, len(w.Tasks)),
 	}
 	s.life, s.end = context.WithCancel(s.base)
 	for name := range w.Tasks {
 		s.stats[name] = new(taskStats)
 	}
-	for _, n := range w.Queues {
-		s.slots += n
+	s.handshake = handshake{session: s, joining: make(chan struct{}, 1), nonce: newNonce()}
+	s.announcer = announcer{session: s}
+	s.lease = lease{session: s}
+	s.shutdown = shutdown{
+		session: s, stopping: ctx.Done(), changed: make(chan struct{}, 1), disconnected: make(chan struct{}),
 	}
-	if w.Slots > 0 {
-		s.slots = w.Slots // the queues share the slots by weight
-		return s
+	s.scheduler = newScheduler(s)
+	s.extra = extraSlots{session: s}
+	s.pool = goroutinePool{session: s, work: make(chan *Attempt)}
+	s.watchdog = watchdog{session: s, giveUp: make(chan error, 1)}
+	s.sender = sender{session: s, wake: make(chan struct{}, 1), progress: map[fence]*apiv1.Progress{}}
+	s.reports = reportQueue{
+		session: s, all: map[fence]*apiv1.Report{}, uploads: map[fence][]byte{},
+		finalLogs: map[fence]*apiv1.TaskLog{}, failures: map[fence]*apiv1.Assignment{},
 	}
-	s.lanes = make(map[string]*lane, len(w.Queues))
-	for q, n := range w.Queues {
-		s.lanes[q] = &lane{queue: q, slots: n, limit: max(0, min(w.Prefetch, (MaxSlots-s.slots)/len(w.Queues)))}
-	}
+	s.journal = journalQueue{session: s, all: map[fence]*journalWrite{}}
+	s.logs = logBuffer{session: s, all: map[fence]*logLines{}}
+	s.oversized = oversizedParts{session: s, all: map[fence]oversized{}}
+	s.slowLink = slowLink{session: s, revokedReports: map[fence]*apiv1.Report{}}
 	return s
 }
 
-func newNonce() []byte {
-	b := make([]byte, 16)
-	rand.Read(b)
-	return b
+// run is Worker.Run.
+func (s *session) run(ctx context.Context) (err error) {
+	d := &s.shutdown
+	go func() {
+		defer close(d.disconnected)
+		c := &connector{session: s, client: s.client}
+		d.err = c.run(s.life)
+	}()
+	select {
+	case <-d.disconnected:
+		d.finish()
+		return d.err
+	case <-ctx.Done():
+	case err = <-s.watchdog.giveUp:
+	}
+	return errors.Join(err, d.drain())
 }
 
-// wakeUp tells the sender that there is something to send. Precondition: mu is held.
-func (s *session) wakeUp() {
-	select {
-	case s.wake <- struct{}{}:
-	default: // a wake-up is already pending
-	}
+// key returns the key of the leader's session, or 0 before the first welcome.
+func (s *session) key() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.id
 }
 
 func (s *session) attempts() []*Attempt {
@@ -157,20 +134,57 @@ func (s *session) attempts() []*Attempt {
 	return all
 }
 
+// runs reports whether an attempt has not ended. Precondition: mu is held.
+func (s *session) runs(a *Attempt) bool {
+	if a.partOf != nil {
+		return a.partOf.current == a
+	}
+	return s.running[a.fence] == a
+}
+
+// batchOf returns the running batch that contains the lease f, or nil. Precondition: mu is held.
+func (s *session) batchOf(f fence) *itemBatch {
+	for _, a := range s.running {
+		if b := a.batch; b != nil && f.index == a.fence.index && f.pos >= a.fence.pos && f.pos < a.fence.pos+uint32(len(b.inputs)) {
+			return b
+		}
+	}
+	return nil
+}
+
+// held lists the attempts that are running, prefetched, or reported but not acknowledged.
+// Precondition: mu is held.
+func (s *session) held() (all []*apiv1.Fence) {
+	for _, r := range s.reports.all {
+		all = append(all, r.Fence)
+		for i := range r.Items[min(1, len(r.Items)):] {
+			all = append(all, fenceOf(r.Fence).after(i+1).proto())
+		}
+	}
+	for f, a := range s.running {
+		if a.batch != nil {
+			all = append(all, a.batch.held()...)
+		} else if !a.leaseLost.Load() {
+			all = append(all, f.proto())
+		}
+	}
+	return all
+}
+
 // assign starts the attempts that the leader has dispatched. It ignores known ones, which the
 // leader repeats after a reconnect. Precondition: mu is held.
 func (s *session) assign(assignments []*apiv1.Assignment) {
-	stale := len(assignments) > 0 && s.unconfirmed() // other workers may have the tasks by now
-	if s.beatsPaused {
-		s.wakeUp()
+	stale := len(assignments) > 0 && s.lease.unconfirmed() // other workers may have the tasks by now
+	if s.lease.beatsPaused {
+		s.sender.wakeUp()
 	}
 	for _, m := range assignments {
 		f := fenceOf(m.Fence)
 		switch {
-		case s.running[f] != nil, s.reports[f] != nil:
-		case s.draining, stale:
+		case s.running[f] != nil, s.reports.all[f] != nil:
+		case s.shutdown.draining, stale:
 			for i := range 1 + len(m.Items) {
-				s.post(f.after(i), unstarted(f.after(i).proto(), taskAfter(m.Task, i)))
+				s.reports.post(f.after(i), unstarted(f.after(i).proto(), taskAfter(m.Task, i)))
 			}
 		default:
 			a := &Attempt{session: s, msg: m, fence: f}
@@ -178,28 +192,21 @@ func (s *session) assign(assignments []*apiv1.Assignment) {
 			if len(m.Items) > 0 {
 				a.batch = newItemBatch(a)
 			}
-			s.place(a)
+			s.scheduler.place(a)
 		}
 	}
 }
 
-// post queues a report. Precondition: mu is held.
-func (s *session) post(f fence, r *apiv1.Report) {
-	s.reports[f] = r
-	s.waiting = append(s.waiting, r)
-	s.wakeUp()
-}
-
-func (s *session) stopLease() {
+func (s *session) stopTimers() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lease != nil {
-		s.lease.Stop()
+	if s.lease.timer != nil {
+		s.lease.timer.Stop()
 	}
-	if s.logs.timer != nil {
-		s.logs.timer.Stop()
+	if s.sender.flushTimer != nil {
+		s.sender.flushTimer.Stop()
 	}
-	for _, l := range s.lanes {
+	for _, l := range s.scheduler.lanes {
 		if l.timer != nil {
 			l.timer.Stop()
 		}
@@ -210,114 +217,59 @@ func (s *session) stopLease() {
 func (s *session) receive(m *apiv1.WorkResponse) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.slow.note(m)
+	s.slowLink.note(m)
 	s.apply(m)
 }
 
-// apply is the part of receive that also holds for a response beside the link. Precondition: mu is held.
+// apply is the part of receive that also holds for a response beside the link. Precondition: mu is
+// held.
 func (s *session) apply(m *apiv1.WorkResponse) {
 	for _, ack := range m.Acks {
-		s.acknowledge(ack)
+		s.oversized.noteAnswered(ack)
+		if ack.JournalWrite != 0 {
+			s.journal.acknowledge(ack)
+		} else {
+			s.reports.acknowledge(ack)
+		}
 	}
 	for _, r := range m.Revokes {
 		if r.Cause == causeDrain {
-			s.drainOne(fenceOf(r.Fence))
+			s.shutdown.drainOne(fenceOf(r.Fence))
 			continue
 		}
 		cause := revokeCause(r.Cause, r.Reason)
 		s.revoke(fenceOf(r.Fence), cause)
 		if !errors.Is(cause, sdkerr.ErrLeaseLost) { // that can also mean that the report has just been accepted
-			s.noteRevokedReport(fenceOf(r.Fence))
+			s.slowLink.noteRevokedReport(fenceOf(r.Fence))
 		}
 	}
-	if m.Heartbeat && !s.beatSent.IsZero() {
-		s.confirm(s.beatSent)
-		s.beatSent = time.Time{}
-		if s.unconfirmed() {
-			s.wakeUp()
-		}
+	if m.Heartbeat {
+		s.lease.noteAnswer()
 	}
 	if m.ClusterVersion != 0 {
 		s.clusterVersion.Store(m.ClusterVersion)
 	}
-	s.fillVacated()
+	s.scheduler.fillVacated()
 	s.assign(m.Assignments)
-	s.noteChange()
+	s.shutdown.noteChange()
 }
 
-// acknowledge handles the response to a report. Precondition: mu is held.
-func (s *session) acknowledge(ack *apiv1.Ack) {
-	s.noteAnswered(ack)
-	if ack.JournalWrite != 0 {
-		s.acknowledgeWrite(ack)
-		return
+// finish ends an attempt and queues its report, if r is not nil. It returns the attempt that
+// inherits the slot, if any, which the caller must run.
+func (s *session) finish(a *Attempt, r *apiv1.Report, took time.Duration) (next *Attempt) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.running, a.fence)
+	delete(s.sender.progress, a.fence)
+	if c := s.stats[a.msg.Kind]; c != nil {
+		c.add(a.outcomeOf(r), took)
 	}
-	f := fenceOf(ack.Fence)
-	r := s.reports[f]
-	if r == nil {
-		return // the report was sent twice
+	if r != nil {
+		s.reports.post(a.fence, r)
 	}
-	if !ack.Accepted && isTransient(ack.Code) {
-		s.later = append(s.later, r)
-		return
-	}
-	if result, uploaded := s.uploads[f]; uploaded && ack.Code == "NOT_FOUND" {
-		if result != nil { // otherwise the upload is under way
-			s.uploads[f] = nil
-			go s.uploadAgain(r, result)
-		}
-		return
-	}
-	delete(s.uploads, f)
-	delete(s.revokedReports, f)
-	delete(s.reports, f)
-	delete(s.finalLogs, f)
-	if failure := r.GetFailure(); failure != nil {
-		if m := s.failures[f]; m != nil && ack.Dead {
-			s.failureLog.dead(s.log, m, failure)
-		}
-		delete(s.failures, f)
-	}
-	switch {
-	case ack.Accepted:
-	case ack.Code == "STALE" && r.GetFailure().GetTimeout(): // the cluster had timed it out already
-	case ack.Code == "STALE":
-		s.stale++
-		s.log.Warn("report rejected: the lease had expired", "fence", f.String(), "step", r.Task.GetStep(),
-			"shard", r.Task.GetShard(), "message", ack.Message, "refused", s.stale)
-	case ack.Code == "CANCELED":
-		s.log.Debug("report rejected: the job had already finished", "fence", f.String(), "message", ack.Message)
-	case r.Items != nil:
-		s.splitReport(r)
-	default:
-		s.log.Warn("report rejected", "fence", f.String(), "code", ack.Code, "message", ack.Message)
-		s.replace(r, ack)
-	}
-}
-
-// isTransient reports whether a rejection is temporary, so that the same request can be sent again.
-func isTransient(code string) bool {
-	return code == "OVERLOADED" || code == "NO_LEADER" || code == "NOT_LEADER" || code == "OUTCOME_UNKNOWN"
-}
-
-// replace substitutes a rejected report, so that the task does not stay leased forever. A result
-// becomes a permanent failure, and a failure becomes a release.
-func (s *session) replace(r *apiv1.Report, ack *apiv1.Ack) {
-	next := released(r.Fence, r.Task)
-	switch r.Outcome.(type) {
-	case *apiv1.Report_Result:
-		if ack.Code == "NOT_FOUND" { // the second upload has expired too; not the task's fault
-			next.LeaseLost = true
-			break
-		}
-		next.Outcome = &apiv1.Report_Failure{Failure: &apiv1.Failure{
-			Error:     &apiv1.TaskError{Type: "sdk.Refused", Message: sdkerr.Clip("the result was refused: "+ack.Code+": "+ack.Message, sdkerr.MaxMessage)},
-			Permanent: true,
-		}}
-	case *apiv1.Report_Release:
-		return
-	}
-	s.post(fenceOf(r.Fence), next)
+	next = s.scheduler.freeSlot(a, took)
+	s.shutdown.noteChange()
+	return next
 }
 
 // revokeCause returns the context cause of a revoked attempt, including the canceler's reason.
@@ -339,7 +291,7 @@ func revokeCause(cause, reason string) error {
 
 // revoke cancels an attempt. Precondition: mu is held.
 func (s *session) revoke(f fence, cause error) {
-	s.dropOversized(f)
+	s.oversized.drop(f)
 	if b := s.batchOf(f); b != nil {
 		b.revoke(f, cause)
 		return
@@ -350,16 +302,28 @@ func (s *session) revoke(f fence, cause error) {
 	}
 	lost := errors.Is(cause, sdkerr.ErrLeaseLost)
 	switch {
-	case !s.withdraw(a):
+	case !s.scheduler.withdraw(a):
 		if lost {
 			a.leaseLost.Store(true)
-			s.vacate(a)
+			s.scheduler.vacate(a)
 		}
 		a.cancel(cause)
-		s.watch(a)
+		s.watchdog.watch(a)
 	case lost:
-		s.dismiss(a, cause)
+		s.scheduler.dismiss(a, cause)
 	default:
-		s.releaseUnstarted(a) // the leader counts its slot until it is reported
+		s.scheduler.releaseUnstarted(a) // the leader counts its slot until it is reported
 	}
+}
+
+// request returns the SendWork request for a message. Precondition: mu is held.
+func (s *session) request(m *apiv1.WorkRequest) *apiv1.SendWorkRequest {
+	return &apiv1.SendWorkRequest{Session: s.id, Namespace: s.client.Namespace(), Work: m}
+}
+
+// check evaluates a condition that needs mu.
+func (s *session) check(condition func() bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return condition()
 }

@@ -11,9 +11,9 @@ import (
 // script cannot pause a process, so the test builds the session directly.
 func TestAssign_AfterTheLeaseStartsNothing(t *testing.T) {
 	s := newSession(t.Context(), NewQuietWorker(t))
-	s.leaseUntil = time.Now().Add(-time.Nanosecond)
+	s.lease.until = time.Now().Add(-time.Nanosecond)
 	s.receive(&apiv1.WorkResponse{Assignments: []*apiv1.Assignment{{Fence: &apiv1.Fence{Index: 1}, Task: &apiv1.Task{}}}})
-	if m := s.take(false); len(s.running) != 0 || len(m.GetReports()) != 1 || !m.Reports[0].GetRelease() || !m.Heartbeat {
+	if m := s.sender.take(false); len(s.running) != 0 || len(m.GetReports()) != 1 || !m.Reports[0].GetRelease() || !m.Heartbeat {
 		t.Errorf("%d attempts run, and the worker sends %v", len(s.running), m)
 	}
 }

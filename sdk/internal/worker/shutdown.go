@@ -7,13 +7,15 @@ import (
 	"slices"
 	"time"
 
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
 	"github.com/fanfold/fanfold/sdk/internal/timeout"
 )
 
-// Go cannot stop a handler, and the process may live on after Run. Releasing such a task would start
-// a second copy beside it. If that must not happen, the session outlives Run until the handler has
-// stopped. Should the process end first, the leader knows that it was draining, and counts no crash.
+// Go cannot stop a handler, and the process may live on after Run. Releasing such a task would
+// start a second copy beside it. If that must not happen, the session outlives Run until the
+// handler has stopped. Should the process end first, the leader knows that it was draining, and
+// counts no crash.
 
 const (
 	// leaveTime limits the wait for the leader at the end of a drain. Without a response to the
@@ -27,34 +29,28 @@ const (
 	causeDrain = "DRAIN"
 )
 
-// run is Worker.Run.
-func (s *session) run(ctx context.Context) (err error) {
-	d := &shutdown{session: s, disconnected: make(chan struct{})}
-	go func() {
-		defer close(d.disconnected)
-		d.err = s.keepConnected(s.life)
-	}()
-	select {
-	case <-d.disconnected:
-		d.finish()
-		return d.err
-	case <-ctx.Done():
-	case err = <-s.giveUp:
-	}
-	return errors.Join(err, d.drain())
-}
-
-// shutdown ends a session.
+// shutdown drains and ends a session.
 type shutdown struct {
-	*session
-	disconnected chan struct{} // closed when keepConnected has returned
-	err          error         // its error; set before that
+	session      *session
+	stopping     <-chan struct{} // closed when the context of Run is done
+	changed      chan struct{}   // capacity 1; an attempt has ended, or a report was answered
+	disconnected chan struct{}   // closed when the connector has returned
+	err          error           // its error; set before that
+
+	// What follows is guarded by session.mu.
+
+	draining    bool // accept no more tasks
+	stopped     bool // the drain is over, but some tasks keep their leases
+	drainSent   bool // the current stream has been told about the drain
+	leaving     bool // send a goodbye once all reports are sent
+	goodbyeSent bool
 }
 
 // drain waits for the running tasks, and then closes the session or leaves that to linger.
 func (d *shutdown) drain() error {
-	limit, began := d.worker.DrainTimeout, time.Now()
-	d.log.Info("worker drains", "running", d.startDrain(), "timeout", limit)
+	s := d.session
+	limit, began := s.worker.DrainTimeout, time.Now()
+	s.log.Info("worker drains", "running", d.startDrain(), "timeout", limit)
 	overBy := func(t time.Duration) bool { return d.await(d.isQuiet, time.After(t-time.Since(began))) }
 	if !overBy(min(drainWarning, limit/2)) {
 		d.warnOf("worker is shutting down, and waits for tasks: the grace period of its supervisor must exceed the drain timeout")
@@ -63,9 +59,9 @@ func (d *shutdown) drain() error {
 		d.cancelRepeatable()
 	}
 	if !overBy(limit) {
-		d.warnOfOversizedWrites()
+		s.oversized.warnOfWrites()
 		if n := d.releaseAll(); n > 0 {
-			d.log.Warn("releasing unfinished tasks", "tasks", n)
+			s.log.Warn("releasing unfinished tasks", "tasks", n)
 		}
 	}
 	select {
@@ -74,24 +70,25 @@ func (d *shutdown) drain() error {
 		return d.err
 	default:
 	}
-	if d.check(d.keepsNoLease) {
+	if s.check(d.keepsNoLease) {
 		d.leave()
 		return nil
 	}
 	d.warnOf("worker has stopped, but tasks that must not overlap keep their leases until they return or the process ends")
-	d.mu.Lock()
-	d.stopped, d.drainSent = true, false
-	d.mu.Unlock()
-	d.noteStall() // the response to a new heartbeat shows that the leader knows of that
-	d.await(func() bool { return d.allAnswered() && !d.unconfirmed() }, time.After(leaveTime))
-	go d.linger(d.client.HoldConnections())
+	s.mu.Lock()
+	d.stopped = true
+	d.drainSent = false
+	s.mu.Unlock()
+	s.lease.noteStall() // the response to a new heartbeat shows that the leader knows of that
+	d.await(func() bool { return s.reports.allAnswered() && !s.lease.unconfirmed() }, time.After(leaveTime))
+	go d.linger(s.client.HoldConnections())
 	return nil
 }
 
 // linger closes the session when its last handlers have stopped, and then releases the clients.
 func (d *shutdown) linger(release func()) {
 	d.await(d.keepsNoLease, nil)
-	d.await(d.allAnswered, time.After(d.worker.LeaseTTL))
+	d.await(d.session.reports.allAnswered, time.After(d.session.worker.LeaseTTL))
 	d.leave()
 	release()
 }
@@ -99,7 +96,7 @@ func (d *shutdown) linger(release func()) {
 // await waits until a condition holds or the connection has ended for good. It reports false if the
 // timeout comes first.
 func (d *shutdown) await(condition func() bool, timeout <-chan time.Time) bool {
-	for !d.check(condition) {
+	for !d.session.check(condition) {
 		select {
 		case <-d.changed:
 		case <-d.disconnected:
@@ -111,19 +108,14 @@ func (d *shutdown) await(condition func() bool, timeout <-chan time.Time) bool {
 	return true
 }
 
-// check evaluates one of the following conditions, which need mu.
-func (s *session) check(condition func() bool) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return condition()
+// isQuiet and keepsNoLease need mu.
+func (d *shutdown) isQuiet() bool {
+	s := d.session
+	return len(s.running) == s.watchdog.stuck && s.reports.allAnswered()
 }
 
-func (s *session) isQuiet() bool { return len(s.running) == s.stuck && s.allAnswered() }
-
-func (s *session) allAnswered() bool { return len(s.reports) == 0 }
-
-func (s *session) keepsNoLease() bool {
-	for _, a := range s.running {
+func (d *shutdown) keepsNoLease() bool {
+	for _, a := range d.session.running {
 		if a.keepsLease() {
 			return false
 		}
@@ -139,27 +131,28 @@ func (a *Attempt) keepsLease() bool {
 
 // holdsOnlyUnstarted reports whether the leader has the outcome of every attempt that has started.
 // Its other leases are assignments that crossed the drain. Precondition: mu is held.
-func (s *session) holdsOnlyUnstarted() bool {
-	for _, r := range s.reports {
+func (d *shutdown) holdsOnlyUnstarted() bool {
+	for _, r := range d.session.reports.all {
 		if !r.Unstarted {
 			return false
 		}
 	}
-	return len(s.running) == 0
+	return len(d.session.running) == 0
 }
 
 // noteChange makes a drain check its condition again. Precondition: mu is held.
-func (s *session) noteChange() {
-	if s.draining {
+func (d *shutdown) noteChange() {
+	if d.draining {
 		select {
-		case s.changed <- struct{}{}:
+		case d.changed <- struct{}{}:
 		default:
 		}
 	}
 }
 
 // warnOf logs a message with what the session still holds.
-func (s *session) warnOf(message string) {
+func (d *shutdown) warnOf(message string) {
+	s := d.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var tasks []string
@@ -168,22 +161,24 @@ func (s *session) warnOf(message string) {
 	}
 	slices.Sort(tasks)
 	s.log.Warn(message, "running", len(tasks), "tasks", tasks[:min(len(tasks), maxNamedTasks)],
-		"unanswered_reports", len(s.reports), "drain_timeout", s.worker.DrainTimeout)
+		"unanswered_reports", len(s.reports.all), "drain_timeout", s.worker.DrainTimeout)
 }
 
-func (s *session) startDrain() (running int) {
+func (d *shutdown) startDrain() (running int) {
+	s := d.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.draining = true
-	s.releaseAllUnstarted()
-	s.wakeUp()
+	d.draining = true
+	s.scheduler.releaseAllUnstarted()
+	s.sender.wakeUp()
 	return len(s.running)
 }
 
-// isStopping reports whether the shutdown has been asked for, even if the drain has not started yet.
-func (s *session) isStopping() bool {
+// isStopping reports whether the shutdown has been asked for, even if the drain has not started
+// yet.
+func (d *shutdown) isStopping() bool {
 	select {
-	case <-s.stopping:
+	case <-d.stopping:
 		return true
 	default:
 		return false
@@ -192,22 +187,23 @@ func (s *session) isStopping() bool {
 
 // cancelRepeatable cancels the attempts that another worker can take over. Stopping an at-most-once
 // task early would only make it fail.
-func (s *session) cancelRepeatable() {
-	for _, a := range s.attempts() {
+func (d *shutdown) cancelRepeatable() {
+	for _, a := range d.session.attempts() {
 		if !a.msg.AtMostOnce {
 			a.cancel(sdkerr.ErrDraining)
 		}
 	}
 }
 
-// drainOne does to one attempt what a shutdown does to all, for a chaos test. Unlike a revocation, it
-// starts no watchdog: a handler may rightly finish its work. Precondition: mu is held.
-func (s *session) drainOne(f fence) {
+// drainOne does to one attempt what a shutdown does to all, for a chaos test. Unlike a revocation,
+// it starts no watchdog: a handler may rightly finish its work. Precondition: mu is held.
+func (d *shutdown) drainOne(f fence) {
+	s := d.session
 	a := s.running[f]
 	switch {
 	case a == nil || a.msg.AtMostOnce:
-	case s.withdraw(a):
-		s.releaseUnstarted(a)
+	case s.scheduler.withdraw(a):
+		s.scheduler.releaseUnstarted(a)
 	default:
 		a.cancel(sdkerr.ErrDraining)
 	}
@@ -215,14 +211,14 @@ func (s *session) drainOne(f fence) {
 
 // releaseAll cancels the running attempts. It releases those that may overlap without waiting for
 // their handlers, and returns their number.
-func (s *session) releaseAll() (n int) {
-	for _, a := range s.attempts() {
+func (d *shutdown) releaseAll() (n int) {
+	for _, a := range d.session.attempts() {
 		a.cancel(sdkerr.ErrDraining)
-		if s.check(a.keepsLease) {
+		if d.session.check(a.keepsLease) {
 			continue
 		}
 		if a.batch != nil {
-			s.release(a.batch)
+			d.release(a.batch)
 		} else {
 			a.reportAndStartNext(released(a.msg.Fence, a.msg.Task), 0)
 		}
@@ -231,7 +227,8 @@ func (s *session) releaseAll() (n int) {
 	return n
 }
 
-func (s *session) release(b *itemBatch) {
+func (d *shutdown) release(b *itemBatch) {
+	s := d.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b.release()
@@ -239,25 +236,58 @@ func (s *session) release(b *itemBatch) {
 
 // leave says goodbye, and ends the session.
 func (d *shutdown) leave() {
-	d.mu.Lock()
+	s := d.session
+	s.mu.Lock()
 	d.leaving = true
-	d.wakeUp()
-	d.mu.Unlock()
-	stop := timeout.AfterFunc(leaveTime, d.end)
+	s.sender.wakeUp()
+	s.mu.Unlock()
+	stop := timeout.AfterFunc(leaveTime, s.end)
 	defer stop()
 	<-d.disconnected // the leader closes the stream
 	d.warnOfUndelivered()
-	d.log.Info("worker stopped")
+	s.log.Info("worker stopped")
 	d.finish()
 }
 
+// take adds the news of the shutdown to m. Precondition: mu is held.
+func (d *shutdown) take(m *apiv1.WorkRequest) {
+	if d.draining && !d.drainSent {
+		m.Drain = true
+		m.Stopped = d.stopped
+		d.drainSent = true
+	}
+	isAllSent := len(d.session.reports.waiting) == 0 && !d.session.slowLink.isUploading()
+	if d.leaving && isAllSent && !d.goodbyeSent {
+		m.Goodbye = true
+		m.Unstarted = d.holdsOnlyUnstarted()
+	}
+}
+
+// resend prepares for a new stream. Precondition: mu is held.
+func (d *shutdown) resend() { d.drainSent, d.goodbyeSent = false, false }
+
+func (d *shutdown) isGoodbyeSent() bool {
+	s := d.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return d.goodbyeSent
+}
+
+func (d *shutdown) setGoodbyeSent() {
+	s := d.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	d.goodbyeSent = true
+}
+
 // warnOfUndelivered is for a session that has ended. The tasks' work is done, but may be lost.
-func (s *session) warnOfUndelivered() {
+func (d *shutdown) warnOfUndelivered() {
+	s := d.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := 0
-	for f, r := range s.reports {
-		if !r.GetRelease() && s.revokedReports[f] != r {
+	for f, r := range s.reports.all {
+		if !r.GetRelease() && !s.slowLink.isRevoked(f, r) {
 			n++
 		}
 	}
@@ -269,13 +299,14 @@ func (s *session) warnOfUndelivered() {
 
 // finish stops what is left of a session whose connection has ended.
 func (d *shutdown) finish() {
+	s := d.session
 	d.startDrain()
-	for _, a := range d.attempts() {
+	for _, a := range s.attempts() {
 		a.cancel(sdkerr.ErrDraining)
 	}
-	d.end()
-	d.stopLease()
-	close(d.over)
+	s.end()
+	s.stopTimers()
+	close(s.over)
 }
 
 // Drain does to the attempt what its worker's shutdown would. It reports whether that has canceled
@@ -292,6 +323,6 @@ func (a *Attempt) Drain() bool {
 	if a.partOf != nil { // the session knows only the batch, whose context its items share
 		owner = a.partOf.owner
 	}
-	s.drainOne(owner.fence)
+	s.shutdown.drainOne(owner.fence)
 	return errors.Is(context.Cause(a.ctx), sdkerr.ErrDraining)
 }

@@ -84,7 +84,7 @@ func (w *Worker) Healthy() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.health()
+	return s.watchdog.health()
 }
 
 // Abandon ends a session that has outlasted Run, as the end of the process would.

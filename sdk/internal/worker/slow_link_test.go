@@ -81,21 +81,21 @@ func pollSlowly(t *testing.T, proxy *slowProxy) *session {
 	polled := pollThrough(t, proxy)
 	s := polled.session
 	l := &workLink{stream: polled, api: proxy, polling: true, ctx: polled.ctx}
-	s.welcome(l, &apiv1.Welcome{Session: 1, TtlMs: 15_000, Resumed: true}, time.Now())
+	s.handshake.welcome(l, &apiv1.Welcome{Session: 1, TtlMs: 15_000, Resumed: true}, time.Now())
 	ended := make(chan error)
 	go func() {
 		for s.life.Err() == nil {
-			_ = s.sendAll(l, ended) // a new link would repeat the reports
+			_ = s.sender.sendAll(l, ended) // a new link would repeat the reports
 			time.Sleep(100 * time.Millisecond)
 			s.mu.Lock()
-			s.resend()
+			s.handshake.resend()
 			s.mu.Unlock()
 		}
 	}()
 	t.Cleanup(func() {
 		s.end()
 		close(ended)
-		s.stopLease()
+		s.stopTimers()
 		time.Sleep(time.Minute) // the timers of the requests must end
 	})
 	return s
@@ -105,12 +105,9 @@ func (s *session) postResult(index uint64, size int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := fence{index: index}
-	if s.finalLogs == nil {
-		s.finalLogs = map[fence]*apiv1.TaskLog{}
-	}
-	s.finalLogs[f] = &apiv1.TaskLog{Fence: f.proto()}
+	s.reports.finalLogs[f] = &apiv1.TaskLog{Fence: f.proto()}
 	result := &apiv1.Report_Result{Result: &apiv1.Value{Inline: make([]byte, size)}}
-	s.post(f, &apiv1.Report{Fence: f.proto(), Task: &apiv1.Task{}, Outcome: result})
+	s.reports.post(f, &apiv1.Report{Fence: f.proto(), Task: &apiv1.Task{}, Outcome: result})
 }
 
 func TestBackgroundUpload_DeliversWhatNeedsLongerThanAnyMessageHas(t *testing.T) {
@@ -123,11 +120,11 @@ func TestBackgroundUpload_DeliversWhatNeedsLongerThanAnyMessageHas(t *testing.T)
 		write := &apiv1.JournalWrite{Fence: &apiv1.Fence{Index: 2}, Sequence: 1}
 		write.NextInput = &apiv1.Value{Inline: make([]byte, 200_000)}
 		a := &Attempt{session: s, fence: fenceOf(write.Fence)}
-		s.queueWrite(&journalWrite{attempt: a, msg: write, answered: make(chan struct{})})
+		s.journal.add(&journalWrite{attempt: a, msg: write, answered: make(chan struct{})})
 		s.postResult(3, 100)
 		for range 80 {
 			time.Sleep(time.Second)
-			if s.check(s.leaseOver) {
+			if s.check(s.lease.isOver) {
 				t.Fatalf("the lease is over after %v", time.Since(proxy.began))
 			}
 		}
@@ -204,7 +201,7 @@ func TestBackgroundUpload_BeginsLaterIfANodeSeemsFrozen(t *testing.T) {
 			if test.drains {
 				stopping := make(chan struct{})
 				close(stopping)
-				s.stopping = stopping
+				s.shutdown.stopping = stopping
 			}
 			s.postResult(1, 200_000)
 			poll := func(ctx context.Context, _ time.Duration) error {
@@ -215,7 +212,7 @@ func TestBackgroundUpload_BeginsLaterIfANodeSeemsFrozen(t *testing.T) {
 				return ctx.Err()
 			}
 			go func() { _ = s.client.Router().Poll(s.life, "http://proxy.invalid:1", false, poll) }()
-			for s.check(func() bool { return s.background == nil }) {
+			for s.check(func() bool { return s.slowLink.background == nil }) {
 				time.Sleep(100 * time.Millisecond)
 			}
 			synctest.Wait()
@@ -251,15 +248,15 @@ func TestBackgroundUpload_HoldsUpAGoodbyeUntilAStreamTakesOver(t *testing.T) {
 		defer s.end()
 		welcome := &apiv1.Welcome{Session: 1, TtlMs: 15_000, Resumed: true}
 		proxy.small = lostRequest
-		s.welcome(&workLink{api: proxy, polling: true}, welcome, time.Now())
+		s.handshake.welcome(&workLink{api: proxy, polling: true}, welcome, time.Now())
 		s.postResult(1, 200_000)
-		s.startBackgroundUpload(s.take(false))
-		s.check(func() bool { s.leaving = true; return true })
-		if m := s.take(true); m.Goodbye {
+		s.slowLink.startBackgroundUpload(s.sender.take(false))
+		s.check(func() bool { s.shutdown.leaving = true; return true })
+		if m := s.sender.take(true); m.Goodbye {
 			t.Error("the goodbye overtakes the result")
 		}
-		s.welcome(&workLink{api: proxy}, welcome, time.Now())
-		m := s.take(false)
+		s.handshake.welcome(&workLink{api: proxy}, welcome, time.Now())
+		m := s.sender.take(false)
 		if !m.GetGoodbye() || len(m.Reports) != 1 {
 			t.Errorf("the stream begins with %.100v", m)
 		}
@@ -273,24 +270,24 @@ func TestBackgroundUpload_SkipsTheResultsOfRevokedAttempts(t *testing.T) {
 		s := pollThrough(t, proxy).session
 		defer time.Sleep(time.Minute) // the timers of the requests must end
 		defer s.end()
-		s.welcome(&workLink{api: proxy, polling: true}, &apiv1.Welcome{Session: 1, TtlMs: 15_000}, time.Now())
+		s.handshake.welcome(&workLink{api: proxy, polling: true}, &apiv1.Welcome{Session: 1, TtlMs: 15_000}, time.Now())
 		revokes := new(apiv1.WorkResponse)
 		for i, cause := range []string{"JOB_CANCELED", "JOB_CANCELED", "LEASE_LOST", "TIMEOUT"} {
 			f := fence{index: uint64(i + 1)}
 			s.postResult(f.index, 200_000)
 			revokes.Revokes = append(revokes.Revokes, &apiv1.Revoke{Fence: f.proto(), Cause: cause})
 		}
-		s.startBackgroundUpload(s.take(false))
+		s.slowLink.startBackgroundUpload(s.sender.take(false))
 		s.receive(revokes)
 		var released, queued []uint64
-		for _, r := range s.take(true).Reports {
+		for _, r := range s.sender.take(true).Reports {
 			if r.GetRelease() && r.LeaseLost {
 				released = append(released, r.Fence.Index)
 			}
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		for _, part := range s.background.queue {
+		for _, part := range s.slowLink.background.queue {
 			queued = append(queued, part.fence().index)
 		}
 		if !slices.Equal(released, []uint64{1, 2, 4}) || !slices.Equal(queued, []uint64{3}) {
@@ -308,7 +305,7 @@ func TestShutdown_WarnsOfUnconfirmedResults(t *testing.T) {
 			s.postResult(1, 200_000)
 			s.postResult(2, 200_000)
 			s.receive(&apiv1.WorkResponse{Revokes: []*apiv1.Revoke{{Fence: &apiv1.Fence{Index: 2}, Cause: "TIMEOUT"}}})
-			d := &shutdown{session: s, disconnected: make(chan struct{})}
+			d := &s.shutdown
 			context.AfterFunc(s.life, func() { close(d.disconnected) })
 			if err := d.drain(); err != nil {
 				t.Fatal(err)
@@ -334,8 +331,8 @@ func TestPolling_StopsRepeatingTheResultOfARevokedAttempt(t *testing.T) {
 		proxy.wantPassed(t, 2, 3*time.Second)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if len(s.reports)+len(s.revokedReports) > 0 {
-			t.Errorf("%d reports are left, and %d revoked ones", len(s.reports), len(s.revokedReports))
+		if len(s.reports.all)+len(s.slowLink.revokedReports) > 0 {
+			t.Errorf("%d reports are left, and %d revoked ones", len(s.reports.all), len(s.slowLink.revokedReports))
 		}
 	})
 }

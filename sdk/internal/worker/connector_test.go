@@ -12,8 +12,8 @@ import (
 func TestWorker_LimitsThePauseForAProxy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const beat = 100 * time.Millisecond
-		c := &connector{session: &session{beat: beat}}
-		c.session.outage.begins(func(error) {})
+		c := &connector{session: &session{lease: lease{beat: beat}}}
+		c.outage.begins(func(error) {})
 		for _, want := range []time.Duration{0, beat} {
 			if got := c.refusalPause(http.StatusTooManyRequests); got != want {
 				t.Errorf("the pause is %v, want %v", got, want)

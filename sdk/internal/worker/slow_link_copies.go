@@ -31,10 +31,10 @@ type heldUpLog struct {
 	behind messagePart
 }
 
-// keepHeldUpLogs is called for each message, with the size of its reports and journal writes.
 // Precondition: mu is held.
-func (s *session) keepHeldUpLogs(m *apiv1.WorkRequest, size int) {
-	c := &s.copies
+func (sl *slowLink) keepHeldUpLogs(m *apiv1.WorkRequest, size int) {
+	s := sl.session
+	c := &sl.copies
 	switch {
 	case size < largeReport || s.link == nil || s.link.polling:
 	case len(m.Reports) > 0:
@@ -42,11 +42,11 @@ func (s *session) keepHeldUpLogs(m *apiv1.WorkRequest, size int) {
 	default:
 		c.lastLarge = messagePart{write: m.JournalWrites[len(m.JournalWrites)-1]}
 	}
-	if len(m.Logs) == 0 || !s.isUnanswered(c.lastLarge) {
+	if len(m.Logs) == 0 || !sl.isUnanswered(c.lastLarge) {
 		return
 	}
 	for _, l := range m.Logs {
-		isFinal := l == s.finalLogs[fenceOf(l.Fence)] // it stays with its report anyway
+		isFinal := l == s.reports.finalLogs[fenceOf(l.Fence)] // it stays with its report anyway
 		if !isFinal && c.logBytes < maxHeldUpLogs {
 			c.logs = append(c.logs, heldUpLog{l, c.lastLarge})
 			c.logBytes += l.SizeVT()
@@ -55,9 +55,9 @@ func (s *session) keepHeldUpLogs(m *apiv1.WorkRequest, size int) {
 }
 
 // Precondition: mu is held.
-func (s *session) forgetArrivedLogs() {
-	c := &s.copies
-	c.logs = slices.DeleteFunc(c.logs, func(l heldUpLog) bool { return !s.isUnanswered(l.behind) })
+func (sl *slowLink) forgetArrivedLogs() {
+	c := &sl.copies
+	c.logs = slices.DeleteFunc(c.logs, func(l heldUpLog) bool { return !sl.isUnanswered(l.behind) })
 	c.logBytes = 0
 	for _, l := range c.logs {
 		c.logBytes += l.log.SizeVT()
@@ -65,32 +65,32 @@ func (s *session) forgetArrivedLogs() {
 }
 
 // sendCopies sends the oldest small reports and journal writes. Precondition: mu is held.
-func (s *session) sendCopies(unanswered []messagePart) {
+func (sl *slowLink) sendCopies(unanswered []messagePart) {
 	var small []messagePart
 	hasLarge := false
 	for _, p := range unanswered {
 		if p.size() >= largeReport {
 			hasLarge = true
-		} else if p.write != nil || s.journals.all[p.fence()] == nil { // a report follows its attempt's write
+		} else if p.write != nil || sl.session.journal.all[p.fence()] == nil { // a report follows its attempt's write
 			small = append(small, p)
 		}
 	}
 	// Copies of a backlog of small reports would only make that longer.
-	if len(small) == 0 || !hasLarge || s.copies.sending {
+	if len(small) == 0 || !hasLarge || sl.copies.sending {
 		return
 	}
 	slices.SortFunc(small, func(a, b messagePart) int { return cmp.Compare(a.fence().index, b.fence().index) })
 	m := new(apiv1.WorkRequest)
 	for size := 0; size < largeReport && len(small) > 0; small = small[1:] {
-		size += s.addCopy(m, small[0])
+		size += sl.addCopy(m, small[0])
 	}
-	s.copies.sending = true
-	go s.overtake(2*s.ttl, m)
+	sl.copies.sending = true
+	go sl.overtake(2*sl.session.lease.ttl, m)
 }
 
-// addCopy adds a part to m, with its attempt's log lines if it ends the attempt, and returns their size.
-// Precondition: mu is held.
-func (s *session) addCopy(m *apiv1.WorkRequest, p messagePart) (size int) {
+// addCopy adds a part to m, with its attempt's log lines if it ends the attempt, and returns their
+// size. Precondition: mu is held.
+func (sl *slowLink) addCopy(m *apiv1.WorkRequest, p messagePart) (size int) {
 	if p.write != nil {
 		m.JournalWrites = append(m.JournalWrites, p.write)
 	} else {
@@ -100,15 +100,15 @@ func (s *session) addCopy(m *apiv1.WorkRequest, p messagePart) (size int) {
 		return p.size()
 	}
 	first := len(m.Logs)
-	for _, l := range s.copies.logs {
+	for _, l := range sl.copies.logs {
 		if fenceOf(l.log.Fence) == p.fence() {
 			m.Logs = append(m.Logs, l.log)
 		}
 	}
-	if l := s.finalLogs[p.fence()]; l != nil {
+	if l := sl.session.reports.finalLogs[p.fence()]; l != nil {
 		m.Logs = append(m.Logs, l)
 	}
-	if b := s.logs.all[p.fence()]; b != nil { // the original may still pass first, and needs them too
+	if b := sl.session.logs.all[p.fence()]; b != nil { // the original may still pass first, and needs them too
 		m.Logs = append(m.Logs, proto.CloneOf(b.msg))
 	}
 	for _, l := range m.Logs[first:] {
@@ -118,11 +118,12 @@ func (s *session) addCopy(m *apiv1.WorkRequest, p messagePart) (size int) {
 }
 
 // overtake sends those copies. It leaves a rejection to the original, or both would be handled.
-func (s *session) overtake(limit time.Duration, m *apiv1.WorkRequest) {
-	res, _ := s.sendBeside(s.life, limit, m) // after a failure, the next check sends them again
+func (sl *slowLink) overtake(limit time.Duration, m *apiv1.WorkRequest) {
+	s := sl.session
+	res, _ := sl.sendBeside(s.life, limit, m) // after a failure, the next check sends them again
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.copies.sending = false
+	sl.copies.sending = false
 	acks := slices.DeleteFunc(res.GetAcks(), func(ack *apiv1.Ack) bool {
 		return !ack.Accepted && ack.Code != "STALE" && ack.Code != "CANCELED"
 	})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -24,41 +23,6 @@ import (
 // maxUnanswered limits the hellos that are left open.
 const maxUnanswered = 3
 
-// workStream is a Work stream, or a polledWork.
-type workStream interface {
-	Send(*apiv1.WorkRequest) error
-	Receive() (*apiv1.WorkResponse, error)
-	CloseRequest() error
-}
-
-// workLink is one stream to the leader, from its hello on.
-type workLink struct {
-	stream  workStream
-	api     apiv1connect.FanfoldClient
-	base    string
-	polling bool
-	ctx     context.Context
-	hangUp  context.CancelFunc
-
-	doubt   chan struct{} // capacity 1: doubted has been set
-	doubted atomic.Bool   // the stream may be dead; its next message clears this
-	quiet   atomic.Bool   // nothing has arrived since a heartbeat was last due
-
-	firstBeat <-chan struct{} // see watchUpload; belongs to the goroutine that sends
-
-	ended chan struct{} // closed when the link, once welcomed, has stopped sending
-	err   error         // why; set before that
-}
-
-// suspect asks for another link, unless this one delivers a message first.
-func (l *workLink) suspect() {
-	l.doubted.Store(true)
-	select {
-	case l.doubt <- struct{}{}:
-	default:
-	}
-}
-
 // connector keeps a session connected. It belongs to one goroutine.
 type connector struct {
 	session    *session
@@ -67,18 +31,18 @@ type connector struct {
 	serving    bool        // current has not been seen to end
 	unanswered []*workLink // oldest first
 	failures   int         // since the last link, for the backoff
+	outage     outage
 	refusals   conn.Refusals
 }
 
-// keepConnected reconnects until ctx is done, the goodbye is sent, or the cluster rejects the
+// run reconnects until ctx is done, the goodbye is sent, or the cluster rejects the
 // worker permanently.
-func (s *session) keepConnected(ctx context.Context) error {
-	ctx, cancel := s.client.UntilClosed(ctx)
+func (c *connector) run(ctx context.Context) error {
+	ctx, cancel := c.client.UntilClosed(ctx)
 	defer cancel()
-	defer s.outage.ends()
-	c := &connector{session: s, client: s.client}
+	defer c.outage.ends()
 	defer c.closeAll()
-	for ctx.Err() == nil && (c.serving || !s.isGoodbyeSent()) {
+	for ctx.Err() == nil && (c.serving || !c.session.shutdown.isGoodbyeSent()) {
 		if err := c.step(ctx); err != nil {
 			return err
 		}
@@ -97,7 +61,7 @@ func (c *connector) step(ctx context.Context) error {
 		select {
 		case <-l.ended:
 			c.serving = false
-			if s.isGoodbyeSent() || ctx.Err() != nil {
+			if s.shutdown.isGoodbyeSent() || ctx.Err() != nil {
 				return nil
 			}
 			c.failures = 0
@@ -108,12 +72,12 @@ func (c *connector) step(ctx context.Context) error {
 	}
 	trusted := c.serving && !l.doubted.Load()
 	if trusted && !c.client.Router().HasBetter(l.base, l.polling) {
-		s.outage.ends()
+		c.outage.ends()
 		c.wait(ctx)
 		return nil
 	}
 	if !trusted {
-		s.outage.begins(s.warnOutage)
+		c.outage.begins(c.warnOutage)
 	}
 	base, api := c.client.Pick(ctx)
 	err := c.open(ctx, base, api)
@@ -136,14 +100,14 @@ func (c *connector) wait(ctx context.Context) {
 		if l.doubted.Load() {
 			c.failures = 0
 			c.session.log.Info("worker's stream is not responding; opening another", "node", l.base)
-			c.session.outage.failed(c.client.Classify(l.base, wire.ErrSilent).Err)
+			c.outage.failed(c.client.Classify(l.base, wire.ErrSilent).Err)
 		}
 	}
 }
 
 // failed returns err if it is permanent, and otherwise pauses before the next try.
 func (c *connector) failed(ctx context.Context, base string, err error) error {
-	c.session.outage.failed(err)
+	c.outage.failed(err)
 	v := c.client.Classify(base, err)
 	// STALE means that the session expired before the worker noticed, as after kill -STOP and
 	// -CONT. The next hello opens a new session and drops the held attempts.
@@ -166,29 +130,29 @@ func (c *connector) failed(ctx context.Context, base string, err error) error {
 // interval, because a cluster that returns from an outage renews the lease.
 func (c *connector) refusalPause(proxyStatus int) time.Duration {
 	s := c.session
-	pause := c.refusals.Pause(proxyStatus, s.outage.duration())
+	pause := c.refusals.Pause(proxyStatus, c.outage.duration())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.beat == 0 { // there is no lease yet
+	if s.lease.beat == 0 { // there is no lease yet
 		return pause
 	}
-	return min(pause, s.beat)
+	return min(pause, s.lease.beat)
 }
 
 // open sends a hello to base. If the leader welcomes it, its link replaces all others.
 func (c *connector) open(ctx context.Context, base string, api apiv1connect.FanfoldClient) error {
 	s := c.session
 	l := &workLink{
-		api: api, base: base, polling: !c.client.Router().CarriesStreams(base),
+		session: s, api: api, base: base, polling: !c.client.Router().CarriesStreams(base),
 		doubt: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	l.ctx, l.hangUp = context.WithCancel(conn.OnSilence(ctx, l.suspect))
-	s.joining <- struct{}{}
-	defer func() { <-s.joining }()
+	s.handshake.joining <- struct{}{}
+	defer func() { <-s.handshake.joining }()
 	if l.polling {
 		l.stream = newPolledWork(l.ctx, s, base, api)
 	} else {
-		stream, err := s.openStream(l.ctx, api)
+		stream, err := c.openStream(l.ctx, api)
 		if err != nil {
 			l.hangUp()
 			return err
@@ -202,18 +166,17 @@ func (c *connector) open(ctx context.Context, base string, api apiv1connect.Fanf
 	}
 	c.closeAll()
 	c.refusals.Welcomed()
-	s.welcome(l, first.Welcome, sent)
+	c.outage.ends()
+	s.handshake.welcome(l, first.Welcome, sent)
 	s.receive(first)
-	c.current, c.serving = l, true
-	go s.serve(l)
+	c.current = l
+	c.serving = true
+	go l.serve()
 	return nil
 }
 
-func (s *session) openStream(ctx context.Context, api apiv1connect.FanfoldClient) (workStream, error) {
-	s.mu.Lock()
-	resuming := s.id != 0
-	s.mu.Unlock()
-	if resuming {
+func (c *connector) openStream(ctx context.Context, api apiv1connect.FanfoldClient) (workStream, error) {
+	if resuming := c.session.key() != 0; resuming {
 		ctx = wire.WithHeader(ctx, wire.ResumeHeader, "1")
 	}
 	return api.Work(ctx)
@@ -225,7 +188,7 @@ func (c *connector) greet(l *workLink) (*apiv1.WorkResponse, error) {
 		first *apiv1.WorkResponse
 		err   error
 	}
-	hello, answered := c.session.hello(), make(chan answer, 1)
+	hello, answered := c.session.handshake.hello(), make(chan answer, 1)
 	go func() {
 		first, err := c.exchange(l.stream, hello)
 		if err != nil {
@@ -274,85 +237,19 @@ func (c *connector) closeAll() {
 		l.hangUp()
 		<-l.ended
 	}
-	c.current, c.serving, c.unanswered = nil, false, nil
+	c.current = nil
+	c.serving = false
+	c.unanswered = nil
 }
 
-// serve runs a welcomed link until it fails or is closed. If only its sending fails, it keeps
-// receiving.
-func (s *session) serve(l *workLink) {
-	defer close(l.ended)
-	failed := make(chan error, 1)
-	go func() {
-		failed <- s.receiveAll(l)
-		l.hangUp()
-	}()
-	l.err = s.sendAll(l, failed)
-	s.disconnected()
-}
-
-// receiveAll passes a link's messages to the session, and returns why the link has ended.
-func (s *session) receiveAll(l *workLink) error {
-	for {
-		m, err := l.stream.Receive()
-		if err != nil {
-			return err
-		}
-		if l.doubted.Swap(false) && !l.polling {
-			s.noteStall()
-		}
-		l.quiet.Store(false)
-		// The next poll is a hello too, and must not overtake the one that is waiting.
-		if len(m.Assignments) > 0 || l.polling {
-			err = s.receiveBetweenHellos(l, m)
-		} else if err = l.ctx.Err(); err == nil {
-			s.receive(m)
-		}
-		if err != nil {
-			return err
-		}
+// warnOutage warns that the worker is running but has no leader.
+func (c *connector) warnOutage(last error) {
+	if unreachable := c.client.Unreachable(); unreachable != nil {
+		last = unreachable
+	} else if last == nil {
+		last = errors.New("the first try has had no response yet")
 	}
-}
-
-// noteStall records that a stream which had stopped responding delivers messages again. They may be
-// old, and the leader may have timed out their assignments and dispatched the tasks elsewhere. So the
-// worker starts nothing until a heartbeat that it sends now is answered.
-func (s *session) noteStall() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.stalledUntil = time.Now()
-	s.wakeUp()
-}
-
-// unconfirmed reports whether the worker needs the response to a heartbeat before it may start a
-// task. Precondition: mu is held.
-func (s *session) unconfirmed() bool {
-	return s.leaseOver() || !s.stalledUntil.IsZero()
-}
-
-// confirm handles the link's response to a heartbeat or poll that was sent at that time.
-// Precondition: mu is held.
-func (s *session) confirm(sent time.Time) {
-	if !sent.Before(s.stalledUntil) {
-		s.stalledUntil = time.Time{}
-		s.noteChange()
-	}
-	s.extend(sent)
-}
-
-// receiveBetweenHellos is receive for a message that must wait while another link's hello is
-// unanswered. That hello does not list the message's assignments, so the leader would send them
-// again, possibly after they have finished.
-func (s *session) receiveBetweenHellos(l *workLink, m *apiv1.WorkResponse) error {
-	select {
-	case s.joining <- struct{}{}:
-		defer func() { <-s.joining }()
-	case <-l.ctx.Done():
-	}
-	if err := l.ctx.Err(); err != nil {
-		return err
-	}
-	s.receive(m)
-	return nil
+	c.session.log.Warn("worker cannot reach a leader; still retrying", "error", last)
 }
 
 // outageWarning is how long a worker waits before it warns. It exceeds the timeout of a client's
@@ -374,7 +271,8 @@ func (o *outage) begins(warn func(last error)) {
 	if o.timer != nil {
 		return
 	}
-	o.began, o.last = time.Now(), nil
+	o.began = time.Now()
+	o.last = nil
 	o.timer = time.AfterFunc(outageWarning, func() {
 		o.mu.Lock()
 		last := o.last

@@ -11,10 +11,10 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
-// A polling worker's requests have short timeouts, so that a frozen node holds up no report. On a slow
-// link, a large report would never meet them. So when its tries have timed out, it is uploaded in the
-// background, where nothing small waits behind it. It gets one patient request. That one may be
-// lost, so short duplicates follow at growing intervals.
+// A polling worker's requests have short timeouts, so that a frozen node holds up no report. On a
+// slow link, a large report would never meet them. So when its tries have timed out, it is uploaded
+// in the background, where nothing small waits behind it. It gets one patient request. That one may
+// be lost, so short duplicates follow at growing intervals.
 
 const (
 	shortTries     = 3               // see needsMoreTries
@@ -25,8 +25,8 @@ const (
 	maxDuplicateInterval = 15 * time.Second
 )
 
-// backgroundUpload belongs to the session, because a full link can break one workLink after another.
-// Guarded by session.mu.
+// backgroundUpload belongs to the session, because a full link can break one workLink after
+// another. Guarded by session.mu.
 type backgroundUpload struct {
 	queue    []queuedPart  // the first is under way
 	lastTook time.Duration // of the request that delivered the previous part; 0 before the first
@@ -39,8 +39,8 @@ type queuedPart struct {
 	log *apiv1.TaskLog // of a report; may be nil
 }
 
-// hasLargePart reports whether a background upload could take something from m. It takes nothing from
-// a goodbye, which would end the session first.
+// hasLargePart reports whether a background upload could take something from m. It takes nothing
+// from a goodbye, which would end the session first.
 func hasLargePart(m *apiv1.WorkRequest) bool {
 	isLargeReport := func(r *apiv1.Report) bool { return r.SizeVT() >= largeReport }
 	isLargeWrite := func(w *apiv1.JournalWrite) bool { return w.SizeVT() >= largeReport }
@@ -50,42 +50,44 @@ func hasLargePart(m *apiv1.WorkRequest) bool {
 
 // needsMoreTries reports whether a large message that began at that time gets more than shortTries.
 // They help against a frozen node. But on a slow link, they would waste most of a drain.
-func (s *session) needsMoreTries(began time.Time) bool {
-	return s.client.Router().SuspectsNode(began) && !s.isStopping()
+func (sl *slowLink) needsMoreTries(began time.Time) bool {
+	return sl.session.client.Router().SuspectsNode(began) && !sl.session.shutdown.isStopping()
 }
 
 // startBackgroundUpload takes the large parts out of a message that has timed out.
-func (s *session) startBackgroundUpload(m *apiv1.WorkRequest) {
+func (sl *slowLink) startBackgroundUpload(m *apiv1.WorkRequest) {
+	s := sl.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.background == nil {
-		s.background = &backgroundUpload{cancelFirst: func() {}}
-		go s.uploadAll(s.background)
+	if sl.background == nil {
+		sl.background = &backgroundUpload{cancelFirst: func() {}}
+		go sl.uploadAll(sl.background)
 	}
-	s.takeLargeParts(m, true)
+	sl.takeLargeParts(m, true)
 }
 
-// joinBackgroundUpload takes the parts out of a new message that are already queued. While the link is
-// slow, it takes the other large ones too.
-func (s *session) joinBackgroundUpload(m *apiv1.WorkRequest) {
+// joinBackgroundUpload takes the parts out of a new message that are already queued. While the link
+// is slow, it takes the other large ones too.
+func (sl *slowLink) joinBackgroundUpload(m *apiv1.WorkRequest) {
+	s := sl.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if b := s.background; b != nil {
-		s.takeLargeParts(m, b.lastTook == 0 || b.lastTook > quickRequest)
+	if b := sl.background; b != nil {
+		sl.takeLargeParts(m, b.lastTook == 0 || b.lastTook > quickRequest)
 	}
 }
 
 // Precondition: mu is held, and there is a background upload.
-func (s *session) takeLargeParts(m *apiv1.WorkRequest, takesNew bool) {
-	s.replaceRevokedReports(m)
-	b := s.background
+func (sl *slowLink) takeLargeParts(m *apiv1.WorkRequest, takesNew bool) {
+	sl.replaceRevokedReports(m)
+	b := sl.background
 	take := func(p messagePart) bool {
 		isQueued := slices.ContainsFunc(b.queue, func(q queuedPart) bool { return q.messagePart == p })
 		if !isQueued && (!takesNew || p.size() < largeReport) {
 			return false
 		}
 		next := queuedPart{messagePart: p}
-		if i := slices.Index(m.Logs, s.finalLogs[p.fence()]); i >= 0 && p.report != nil {
+		if i := slices.Index(m.Logs, sl.session.reports.finalLogs[p.fence()]); i >= 0 && p.report != nil {
 			next.log = m.Logs[i]
 			m.Logs = slices.Concat(m.Logs[:i], m.Logs[i+1:])
 		}
@@ -101,45 +103,46 @@ func (s *session) takeLargeParts(m *apiv1.WorkRequest, takesNew bool) {
 }
 
 // endBackgroundUpload drops the queue, if there is one. Precondition: mu is held.
-func (s *session) endBackgroundUpload() {
-	if s.background == nil {
+func (sl *slowLink) endBackgroundUpload() {
+	if sl.background == nil {
 		return
 	}
-	s.background.cancelFirst()
-	s.background = nil
-	s.wakeUp() // a goodbye may be waiting
+	sl.background.cancelFirst()
+	sl.background = nil
+	sl.session.sender.wakeUp() // a goodbye may be waiting
 }
 
 // uploadAll runs until the background upload has ended.
-func (s *session) uploadAll(b *backgroundUpload) {
+func (sl *slowLink) uploadAll(b *backgroundUpload) {
+	s := sl.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.background == b && len(b.queue) > 0 {
+	for sl.background == b && len(b.queue) > 0 {
 		p, began := b.queue[0], time.Now()
 		interval := min(max(b.lastTook, quickRequest), maxDuplicateInterval)
 		ctx, cancel := context.WithCancel(s.life)
 		b.cancelFirst = cancel
 		s.mu.Unlock()
-		answer, err := s.upload(ctx, p.message(), interval)
+		answer, err := sl.upload(ctx, p.message(), interval)
 		cancel() // the other requests are no longer needed
 		s.mu.Lock()
 		switch {
-		case s.background != b:
+		case sl.background != b:
 		case len(b.queue) == 0 || b.queue[0] != p: // its attempt was revoked
 		case err == nil:
 			b.queue = b.queue[1:]
 			b.lastTook = max(answer.took, time.Nanosecond)
-			s.slow.note(answer.response)
+			sl.note(answer.response)
 			s.apply(answer.response)
 		case time.Since(began) >= patientTimeout: // the others may pass
 			b.queue = append(b.queue[1:], p)
 		default:
-			s.requeue(b.queue)
+			sl.requeue(b.queue)
 			b.queue = nil
 		}
 	}
-	if s.background == b {
-		s.endBackgroundUpload()
+	if sl.background == b {
+		sl.endBackgroundUpload()
 	}
 }
 
@@ -154,19 +157,21 @@ func (p queuedPart) message() *apiv1.WorkRequest {
 	return m
 }
 
-// requeue gives parts back to the link, which knows what to do about an error. Precondition: mu is held.
-func (s *session) requeue(parts []queuedPart) {
+// requeue gives parts back to the link, which knows what to do about an error. Precondition: mu is
+// held.
+func (sl *slowLink) requeue(parts []queuedPart) {
+	s := sl.session
 	for _, p := range parts {
 		if p.write != nil {
-			s.journals.waiting = append(s.journals.waiting, p.write)
+			s.journal.waiting = append(s.journal.waiting, p.write)
 		} else {
-			s.waiting = append(s.waiting, p.report)
+			s.reports.waiting = append(s.reports.waiting, p.report)
 		}
 	}
 }
 
-// uploadAnswer is the response to one request of an upload. Its duration leaves out the requests that
-// were lost before it, which say nothing about the link's speed.
+// uploadAnswer is the response to one request of an upload. Its duration leaves out the requests
+// that were lost before it, which say nothing about the link's speed.
 type uploadAnswer struct {
 	response *apiv1.WorkResponse
 	took     time.Duration
@@ -174,11 +179,11 @@ type uploadAnswer struct {
 
 // upload returns the first answer to the patient request or a duplicate, or the patient request's
 // error. The other requests continue until the caller ends ctx.
-func (s *session) upload(ctx context.Context, m *apiv1.WorkRequest, interval time.Duration) (uploadAnswer, error) {
+func (sl *slowLink) upload(ctx context.Context, m *apiv1.WorkRequest, interval time.Duration) (uploadAnswer, error) {
 	answered, failed := make(chan uploadAnswer), make(chan error, 1)
 	send := func(limit time.Duration) error {
 		sent := time.Now()
-		res, err := s.sendBeside(ctx, limit, m)
+		res, err := sl.sendBeside(ctx, limit, m)
 		if err != nil {
 			return err
 		}
@@ -189,7 +194,7 @@ func (s *session) upload(ctx context.Context, m *apiv1.WorkRequest, interval tim
 		return nil
 	}
 	go func() { failed <- send(patientTimeout) }()
-	client := s.client
+	client := sl.session.client
 	for began := time.Now(); ; {
 		select {
 		case answer := <-answered:
@@ -204,4 +209,44 @@ func (s *session) upload(ctx context.Context, m *apiv1.WorkRequest, interval tim
 			go send(min(interval, conn.TryTimeout))
 		}
 	}
+}
+
+// The leader rejects the report of a revoked attempt. On a slow link, the results behind a large
+// one could time out meanwhile. So a polling worker sends a release instead. A stream cannot take
+// back what it has written.
+
+// noteRevokedReport is called when the leader has revoked an attempt. Precondition: mu is held.
+func (sl *slowLink) noteRevokedReport(f fence) {
+	r := sl.session.reports.all[f]
+	// In a report of several items, the others may still count.
+	if len(r.GetResult().GetInline()) < largeReport || r.Items != nil {
+		return
+	}
+	sl.revokedReports[f] = r
+	b := sl.background
+	if b == nil {
+		return
+	}
+	i := slices.IndexFunc(b.queue, func(q queuedPart) bool { return q.report == r })
+	if i < 0 {
+		return
+	}
+	if i == 0 {
+		b.cancelFirst()
+	}
+	b.queue = slices.Delete(b.queue, i, i+1)
+	sl.session.reports.post(f, lostLease(r.Fence, r.Task))
+}
+
+// replaceRevokedReports turns those of m into releases, and reports whether there were any.
+// Precondition: mu is held.
+func (sl *slowLink) replaceRevokedReports(m *apiv1.WorkRequest) (found bool) {
+	for i, r := range m.Reports {
+		if f := fenceOf(r.Fence); sl.revokedReports[f] == r {
+			m.Reports[i] = lostLease(r.Fence, r.Task)
+			sl.session.reports.all[f] = m.Reports[i]
+			found = true
+		}
+	}
+	return found
 }
