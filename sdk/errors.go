@@ -92,7 +92,7 @@ type JobError struct {
 	// of those runs are final, and the compensation leaves them out.
 	EarlierRunsKept bool
 	// Cause is set if a child job has failed: it is the Type of the error that failed the child, at
-	// any depth. It requires cluster version 6.
+	// any depth.
 	Cause string
 	// Details holds the fields of a declared error type, as decoded JSON.
 	Details any

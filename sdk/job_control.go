@@ -64,7 +64,7 @@ type RepairConfig struct {
 
 // Repair is like [Client.Retry], but corrects an input. Steps and journal entries that succeeded keep
 // their results, and a logged warning names those that were made from the old input. An equal input
-// makes a plain retry. Requires cluster version 11.
+// makes a plain retry.
 //
 // A step whose input changes runs under a new idempotency key. So that it cannot have its effect twice,
 // Repair returns [ErrConflict] unless that step never started, was compensated, was clearly rejected
@@ -91,8 +91,7 @@ func (c *Client) Repair(ctx context.Context, id string, cfg RepairConfig) error 
 
 // RetryFrom is like [Client.Retry], but a durable function forgets the given journal entry and all
 // later ones, and runs them again. Steps keep their idempotency keys; calls become new jobs. The entry
-// is a number, a name, or "name#occurrence", after "step:" if the job has several functions. Requires
-// cluster version 7.
+// is a number, a name, or "name#occurrence", after "step:" if the job has several functions.
 //
 // From version 8, it also rewinds a job that is held or whose step waits for a retry, and forgets
 // the step that has begun. For a called function that has failed, it retries the top-level job,

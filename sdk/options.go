@@ -164,7 +164,7 @@ func NoRetry() AnyOption { return Retry(RetryPolicy{MaxAttempts: 1}) }
 // if its handler asks for that, as with [Snooze], or if its job is retried.
 //
 // A shutdown cancels its context at the end of DrainTimeout, not halfway. A durable function cannot
-// have this option, but the tasks that it calls can. It requires cluster version 7.
+// have this option, but the tasks that it calls can.
 func AtMostOnce() AnyOption { return func(s *settings) { s.options.AtMostOnce = true } }
 
 // UndoUncertain makes a step compensate every task that may have had an effect without succeeding.
@@ -181,7 +181,7 @@ func AtMostOnce() AnyOption { return func(s *settings) { s.options.AtMostOnce = 
 //
 // Leave it out where such an effect must stay: in a quorum write, or if an order ships although its
 // payment has timed out. If only some steps of a task need the option, give it to [Then], [Each] or
-// durable.Call instead. It requires cluster version 9.
+// durable.Call instead.
 func UndoUncertain() AnyOption { return func(s *settings) { s.options.UndoUncertain = true } }
 
 func (p RetryPolicy) convert(s *settings) dag.Retry {

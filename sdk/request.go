@@ -18,7 +18,7 @@ import (
 
 // Request is a [Signal] with a reply (request-response; Temporal calls it an update). A workflow
 // waits for its Signal like any other, and a task answers it with [Request.Reply] or
-// [Request.Reject]. Callers use [Request.Call]. Requires cluster version 6.
+// [Request.Reject]. Callers use [Request.Call].
 type Request[In, Out any] struct {
 	*Signal[In]
 }

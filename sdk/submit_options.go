@@ -247,7 +247,7 @@ const (
 	Reject OnConflict = "reject"
 	// Wait creates the job and queues it for the key, so that the jobs of a key run one at a time, in
 	// order of submission. A job that fails releases the key once it is compensated, and its retry
-	// joins the end of the queue. Requires cluster version 6.
+	// joins the end of the queue.
 	Wait OnConflict = "wait"
 )
 
@@ -264,7 +264,7 @@ type UniqueConfig struct {
 	// OnConflict is what happens while another job holds the key. Default ReturnExisting.
 	OnConflict OnConflict
 	// SharedScope names a set of keys that all tasks and workflows with the same SharedScope have in
-	// common, which makes a key a lock. It requires the policy Wait or Reject, and cluster version 6.
+	// common, which makes a key a lock. It requires the policy Wait or Reject.
 	SharedScope string
 }
 

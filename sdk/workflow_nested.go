@@ -191,7 +191,7 @@ func ThenJob[In, Out any](in Ref[In], w *Workflow[In, Out], opts ...JobStepOptio
 //	booked := sdk.ThenJobSettled(trip, BookFlight)
 //	told := sdk.Then(booked, Notify) // Notify takes a Settled[Ticket]
 //
-// A retry of the parent does not run a caught child again. Requires cluster version 5.
+// A retry of the parent does not run a caught child again.
 func ThenJobSettled[In, Out any](in Ref[In], w *Workflow[In, Out], opts ...JobStepOption) Ref[Settled[Out]] {
 	return Ref[Settled[Out]]{at: addChild(in.at, caller(1), &w.def, dag.StepJob, applyJobStep(opts, true))}
 }
@@ -209,7 +209,7 @@ func Detached() JobStepOnly {
 //	paid := sdk.ThenJob(order, Charge, sdk.LockBy("accounts", "/account"))
 //
 // The step fails if an ancestor of the child has the same key, or if the cluster cannot read the
-// key, as with a [Codec]. Requires cluster version 6.
+// key, as with a [Codec].
 func LockBy(scope, pointer string) JobStepOnly {
 	return func(s *settings) {
 		if !validName(scope) || !dag.ValidPointer(pointer) {
@@ -288,14 +288,13 @@ func (o JobOption) eachJobOption(s *settings) { o.jobStepOption(s) }
 //
 // If a child fails, the parent fails and the other children are canceled; a retry of the parent
 // resumes those that did not succeed. With Tolerate or TolerateShare, that many children may fail
-// or be canceled. They are left out of the result, and a retry does not run them again. Tolerating
-// children requires cluster version 5.
+// or be canceled. They are left out of the result, and a retry does not run them again.
 func EachJob[In, Out any](in Ref[[]In], w *Workflow[In, Out], opts ...EachJobOption) Ref[[]Out] {
 	return Ref[[]Out]{at: addChild(in.at, caller(1), &w.def, dag.StepJobs, applyEachJob(&w.def, opts, false))}
 }
 
 // EachJobSettled is EachJob that catches every child's failure, as ThenJobSettled does: each item
-// of the result holds either a Value or an Error. Requires cluster version 5.
+// of the result holds either a Value or an Error.
 func EachJobSettled[In, Out any](in Ref[[]In], w *Workflow[In, Out], opts ...EachJobOption) Ref[[]Settled[Out]] {
 	return Ref[[]Settled[Out]]{at: addChild(in.at, caller(1), &w.def, dag.StepJobs, applyEachJob(&w.def, opts, true))}
 }
@@ -413,7 +412,7 @@ func Expand[In, Out any](in Ref[In], plan *Task[In, Plan[Out]], opts ...JobStepO
 }
 
 // ExpandSettled is Expand that catches the failure of the planned job, as ThenJobSettled does. The
-// parent still fails if the planning task fails or its plan is invalid. Requires cluster version 5.
+// parent still fails if the planning task fails or its plan is invalid.
 func ExpandSettled[In, Out any](in Ref[In], plan *Task[In, Plan[Out]], opts ...JobStepOption) Ref[Settled[Out]] {
 	return Ref[Settled[Out]]{at: addExpand(in.at, caller(1), plan.def, applyJobStep(opts, true))}
 }

@@ -80,7 +80,7 @@ func (s Settled[T]) Get() (T, error) {
 	return s.Value, nil
 }
 
-// Failed is true if a settled step has an error. It runs no task, and requires cluster version 6.
+// Failed is true if a settled step has an error. It runs no task.
 //
 //	charged := sdk.ThenSettled(order, Charge)
 //	sdk.If(sdk.Failed(charged), order, Apologize, Ship)
@@ -162,8 +162,6 @@ func addFold(in anchor, at string, leaf, merge *taskDef, opts []FoldOption) anch
 // A retry of the job runs the task again at its end, but keeps the steps that have succeeded. If a
 // retry needs what the task cleans up, also give the step that creates it a compensation
 // ([WithUndo]), so that the retry creates it again.
-//
-// Finally needs cluster version 5.
 func Finally[In, Out any](in Ref[In], task *Task[In, Out], opts ...StepOption) {
 	addFinally(in.at, caller(1), task.def, opts)
 }

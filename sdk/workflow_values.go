@@ -246,7 +246,7 @@ func listExpr(in anchor, at string, check error, e dag.Expr) anchor {
 // although its Go type always writes it, as after the field was renamed in a deploy. By default the
 // field counts as zero, and the job's log and attempt history get a warning.
 //
-// The option covers nested workflows but not child jobs. It requires cluster version 6.
+// The option covers nested workflows but not child jobs.
 func StrictConditions() WorkflowOption { return strictConditions{} }
 
 type strictConditions struct{}

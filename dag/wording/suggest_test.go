@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-func TestMeant_IsFoundAtEveryDepthOfAGraph(t *testing.T) {
+func TestSuggestField_IsFoundAtEveryDepthOfAGraph(t *testing.T) {
 	const graph = `{"v":1,"name":"a","steps":[{"name":"a","kind":"task","task":"t","input":{"op":"input"},
 		"options":{"queue":"q","retry":{"max_attempts":3}}}],"output":{"op":"step","step":"a"}}`
 	if _, err := dag.Decode([]byte(graph)); err != nil {

@@ -270,7 +270,7 @@ func (l importRules) checkFile(name string, src []byte) (problems []string) {
 // checkBans reports the bans that a layer has on an import, a call or a statement.
 func checkBans(layer, target string, report func(why string)) {
 	first, _, _ := strings.Cut(target, "/")
-	outside := strings.Contains(first, ".") && !strings.HasPrefix(target, "time.") && !strings.HasPrefix(target, module+"/"+layer+"/")
+	outside := strings.Contains(first, ".") && !strings.HasPrefix(target, "time.") && !strings.HasPrefix(target+"/", module+"/"+layer+"/")
 	for _, b := range bans {
 		if b.layer == layer && slices.ContainsFunc(b.what, func(what string) bool {
 			prefix, tree := strings.CutSuffix(what, "/...")

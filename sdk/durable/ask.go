@@ -80,7 +80,7 @@ type recipient struct {
 //
 // A question is identified like a step, by a name of 1 to 245 bytes. link.Asks and link.Answers must
 // state all that is being approved, and a replay must pass the same ones. Ask creates links with
-// [sdk.ClientOf], and needs cluster version 9.
+// [sdk.ClientOf].
 func Ask[T any](
 	ctx context.Context, name string, link sdk.Link[T], send func(ctx context.Context, url string) error,
 ) *Question[T] {

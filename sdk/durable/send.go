@@ -61,7 +61,6 @@ type message struct {
 
 func (m message) send(ctx context.Context) (id string, err error) {
 	x := executionOf(ctx, m.step)
-	x.RequireUpgrade(m.step)
 	input, err := sdkInternals.EncodeInput(ctx, m.typ, m.value)
 	address, start, startErr := sdkInternals.Address(ctx, m.to, m.signal)
 	if err := errors.Join(err, startErr); err != nil {

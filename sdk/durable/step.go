@@ -47,7 +47,6 @@ func StepWith[T any](ctx context.Context, name string, fn func(context.Context) 
 
 func stepOptions(ctx context.Context, name string, opts []sdk.AnyOption) replay.StepOptions {
 	x := executionOf(ctx, "StepWith")
-	x.RequireUpgrade("durable.StepWith")
 	o, err := sdkInternals.StepOptions(opts)
 	if err != nil {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("step %s: %v", name, err)})

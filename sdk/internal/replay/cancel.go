@@ -11,9 +11,6 @@ import (
 // the run compensates the canceled calls that the function was never given. Nothing about that is
 // recorded before: a replay performs the same operations, and so finds the same calls.
 
-// versionCanceledCalls is the cluster version that compensates finished calls.
-const versionCanceledCalls = 10
-
 // callState is what the end of a run needs to know about a call.
 type callState struct {
 	canceled bool // by the function
@@ -92,7 +89,7 @@ func (x *Execution) settleCalls(fails bool) {
 		}
 	}
 	succeeded := x.succeededAmong(canceled)
-	if !fails && x.host().ClusterVersion() >= versionCanceledCalls {
+	if !fails {
 		x.compensate(succeeded)
 	}
 	for _, e := range succeeded {
@@ -140,10 +137,6 @@ func (x *Execution) warnOfCanceled(e *Entry) {
 	if !e.call.isPlain {
 		text = "a call had succeeded before it was canceled, and any effect stays: its last run has registered " +
 			"no compensation, or its job was purged"
-	}
-	if !e.call.isPlain && x.host().ClusterVersion() < versionCanceledCalls {
-		text = "a call had succeeded before it was canceled, and its effect stays. From cluster version 10 it is " +
-			"compensated: if the effect is meant to stay, replace Cancel by Get before you finish the upgrade"
 	}
 	x.host().WarnOfCall(text, e.name, e.Job)
 }

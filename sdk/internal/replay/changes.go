@@ -61,7 +61,6 @@ func (x *Execution) Changed(name string) bool {
 		}
 		return false
 	}
-	x.RequireUpgrade("durable.Changed")
 	x.append(id, &apiv1.JournalRecord{Kind: kindMarker})
 	c.applies = true
 	return true

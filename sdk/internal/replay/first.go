@@ -105,7 +105,6 @@ func (x *Execution) Completed(calls []*Entry, yield func(int) bool) {
 func (x *Execution) nextCompleted(calls []*Entry, left []int) (done, rest []int) {
 	x.enter("Completed")
 	defer x.leave()
-	x.RequireUpgrade("durable.Completed")
 	dispatch := x.host().Assignment().GetJournal()
 	var numbers []uint64
 	rest = slices.DeleteFunc(left, func(i int) bool {

@@ -2,7 +2,6 @@ package replay
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 )
@@ -13,19 +12,6 @@ import (
 //
 // A strict function holds its job in both cases: failing would compensate it for a mistake that a
 // rollback cures. Any other function fails at a mismatch, and warns of a deviation.
-
-// versionHolds is the cluster version that has strict functions and the newer operations.
-const versionHolds = 7
-
-func (x *Execution) upgraded() bool { return x.dry != nil || x.host().ClusterVersion() >= versionHolds }
-
-// RequireUpgrade holds the job, and does not return, if the cluster is older than versionHolds.
-// Such a cluster does not know holds, and treats the report as a snooze. what names the feature.
-func (x *Execution) RequireUpgrade(what string) {
-	if !x.upgraded() {
-		x.halt(Outcome{Err: &HeldError{x.reached.Load() + 1, errors.New(what + " needs cluster version 7: run `fanfold cluster upgrade finish`")}})
-	}
-}
 
 // Fail stops the function for a mistake in its code: it holds a strict function, and fails any
 // other. It does not return.

@@ -11,14 +11,9 @@ import (
 // ErrMessageChanged means that a step has sent another message before.
 var ErrMessageChanged = errors.New("it has already sent a message with another value or recipient")
 
-// versionMessages is the cluster version from which messages have checksums and wait at limits.
-const versionMessages = 8
-
 // GuardsMessages reports whether the function's messages have checksums, and wait at a quota or a
 // full inbox instead of failing.
-func (x *Execution) GuardsMessages() bool {
-	return x.strict && x.host().ClusterVersion() >= versionMessages
-}
+func (x *Execution) GuardsMessages() bool { return x.strict }
 
 // MayResend reports whether an operator has allowed changed messages to be sent.
 func (x *Execution) MayResend() bool { return x.host().Assignment().GetJournal().GetResend() }

@@ -109,9 +109,6 @@ func (x *Execution) Start(name string, r *apiv1.JournalRecord, input *Input) *En
 	defer x.leave()
 	x.begin(name)
 	x.keepPromise(identity{name: name})
-	if r.Options.GetStartInMs() > 0 {
-		x.RequireUpgrade("a delayed call")
-	}
 	r.Kind = kindCall
 	hasUndo := bytes.Contains(r.Graph, []byte(`"undo":`))
 	isPlain := !hasUndo && !bytes.Contains(r.Graph, []byte(`"durable":`))
@@ -190,7 +187,6 @@ func (x *Execution) findOrAppend(name string, r *apiv1.JournalRecord, input *Inp
 		}
 		return e
 	}
-	x.holdIfGraphIsNewer(r.Graph)
 	if input != nil {
 		r.Sum, r.Value = sumOfInput(x.key.job, input.Doc), x.store("the input of "+name, input.Doc)
 	}

@@ -11,11 +11,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-const (
-	// versionQuestions is the cluster version that has questions.
-	versionQuestions = 9
-	questionIDBytes  = 16
-)
+const questionIDBytes = 16
 
 // The types of Entry.Err for a question that has not timed out.
 const (
@@ -54,7 +50,6 @@ func (x *Execution) Ask(name, text string, buttons []Button, timeout time.Durati
 		}
 		return e
 	}
-	x.holdUntilVersion(versionQuestions, "durable.Ask")
 	r := &apiv1.JournalRecord{
 		Kind: kindQuestion, Sum: sum, DelayMs: x.timeoutMS(name, timeout), Question: make([]byte, questionIDBytes),
 	}

@@ -17,7 +17,6 @@ type Host interface {
 	Assignment() *apiv1.Assignment
 	// Strict reports whether the function holds its job when it does not fit; see fit.go.
 	Strict() bool
-	ClusterVersion() uint32
 	// Write completes w with the attempt's identity, and waits until the cluster has committed it.
 	// If yield is true, the function should suspend before it does more.
 	Write(w *apiv1.JournalWrite) (yield bool, err error)
@@ -215,9 +214,6 @@ func (x *Execution) main(input []byte, handler Handler) {
 		t.finish(Outcome{Err: err}) // unless the turn has its outcome
 		x.cancel(errEnded)
 	}()
-	if x.strict {
-		x.RequireUpgrade("durable.Define")
-	}
 	x.catchUp(nil)
 	if x.run > 0 {
 		input = x.value(x.entries[0])

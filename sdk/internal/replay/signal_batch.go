@@ -14,8 +14,6 @@ import (
 // or call, so nothing acts on a signal that the cluster has not given to the function.
 
 const (
-	// versionBatches is the cluster version that sends signals with an assignment.
-	versionBatches = 8
 	// windowGrowth is how many signals a function asks for, for each that it has received in a row. One
 	// that waits for something else after each signal would get them all in vain.
 	windowGrowth = 4
@@ -34,7 +32,7 @@ type signalBatch struct {
 
 // signalWindow returns how many buffered signals the next assignment should bring.
 func (x *Execution) signalWindow() uint32 {
-	if !x.strict || x.dry != nil || x.host().ClusterVersion() < versionBatches {
+	if !x.strict || x.dry != nil {
 		return 0
 	}
 	return uint32(min(windowGrowth*x.batch.streak, maxRecords))

@@ -60,8 +60,7 @@ func (x *Execution) canStandFor(e *Entry, cases []*apiv1.JournalCase) bool {
 	hasCase := slices.ContainsFunc(cases, func(c *apiv1.JournalCase) bool { return c.Signal == e.name })
 	received := e.finished && e.Err == nil
 	endless := e.delayMS != nil && *e.delayMS == 0
-	canGainCases := x.dry != nil || x.host().ClusterVersion() >= versionBatches
-	return hasCase && (received || (endless && canGainCases))
+	return hasCase && (received || endless)
 }
 
 // awaitWait returns when a wait has finished. It adds more cases to those that were recorded.

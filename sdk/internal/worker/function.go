@@ -117,8 +117,6 @@ func (f *functionAttempt) Unseal(doc []byte) ([]byte, error) {
 
 func (f *functionAttempt) Strict() bool { return f.Task().Strict }
 
-func (f *functionAttempt) ClusterVersion() uint32 { return f.session.clusterVersion.Load() }
-
 func (f *functionAttempt) Warn(text string, deviation bool) {
 	if deviation {
 		defer f.replaying.Store(f.replaying.Swap(false))

@@ -27,8 +27,7 @@ type session struct {
 	end    context.CancelFunc
 	over   chan struct{} // closed when the session has ended
 
-	clusterVersion atomic.Uint32                   // 0 until the first assignment
-	knownIdentity  atomic.Pointer[clusterIdentity] // nil unless a task has used package outbox
+	knownIdentity atomic.Pointer[clusterIdentity] // nil unless a task has used package outbox
 
 	mu        sync.Mutex // guards what follows
 	id        uint64
@@ -245,9 +244,6 @@ func (s *session) apply(m *apiv1.WorkResponse) {
 	}
 	if m.Heartbeat {
 		s.lease.noteAnswer()
-	}
-	if m.ClusterVersion != 0 {
-		s.clusterVersion.Store(m.ClusterVersion)
 	}
 	s.scheduler.fillVacated()
 	s.assign(m.Assignments)
