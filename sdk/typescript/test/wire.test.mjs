@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
-import { envelope, errorOf, messagesOf } from "../dist/wire/connect.js";
+import { envelope, messagesOf } from "../dist/wire/connect.js";
 import messages from "../dist/wire/messages.js";
 import { bool, bytes, opaque, text, uint, uint64 } from "../dist/wire/protobuf.js";
 import { targetOf } from "../dist/wire/target.js";
