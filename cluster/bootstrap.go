@@ -164,7 +164,7 @@ func (n *Node) pollSeeds(ctx context.Context) (poll peerPoll, err error) {
 
 // lacksCredential reports whether another node has not accepted this node's certificate.
 func lacksCredential(err error) bool {
-	return subcode.Of(wire.ErrorInfo(err)) == subcode.TokenRequired
+	return wire.ErrorInfo(err).GetSubcode() == subcode.TokenRequired
 }
 
 // prepareJoin has the leader of an existing cluster commit the removal of any former member with
@@ -301,7 +301,7 @@ func (i *instance) initClusterID(ctx context.Context) error {
 const bootstrapVersionTimeout = 500 * time.Millisecond
 
 // bootstrapVersion returns the newest cluster version that all responding peers support. Different
-// binaries may bootstrap a cluster together.
+// binaries may bootstrap a cluster together, but never at a version at which this one runs no jobs.
 func (i *instance) bootstrapVersion(ctx context.Context) uint32 {
 	ctx, cancel := context.WithTimeout(ctx, bootstrapVersionTimeout)
 	defer cancel()
@@ -316,9 +316,9 @@ func (i *instance) bootstrapVersion(ctx context.Context) uint32 {
 			answers <- peer.maxVersion
 		}()
 	}
-	version := uint32(fsm.Version)
+	version := min(fsm.Version, i.node.cfg.maxVersion)
 	for range others {
 		version = min(version, <-answers)
 	}
-	return version
+	return max(version, i.node.cfg.minVersion)
 }

@@ -54,19 +54,14 @@ func (n *Node) reachTime(entryMS int64) {
 	}
 }
 
-// otherClocks returns the readings of the other members' clocks, and the number of members that
-// count. Binaries older than cluster version 2 do not report a clock, and do not count.
+// otherClocks returns the readings of the other members' clocks, and the number of those members.
 func (n *Node) otherClocks() (readings []engine.Reading, members int) {
-	members = len(n.otherMembers())
 	for _, peer := range n.peers.all() {
-		switch {
-		case peer.time.clock != engine.Reading{}:
+		if peer.time.clock != (engine.Reading{}) {
 			readings = append(readings, peer.time.clock)
-		case peer.maxVersion < 2:
-			members--
 		}
 	}
-	return readings, members
+	return readings, len(n.otherMembers())
 }
 
 // syncClock asks the other members for the cluster time if this node does not know it yet, which

@@ -24,6 +24,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/sso"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/cluster/tzdata"
+	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
@@ -201,6 +202,7 @@ type Config struct {
 	Version string
 
 	maxVersion uint32                 // newest cluster version supported; fsm.Version, except in tests
+	minVersion uint32                 // oldest cluster version served; engine.MinVersion, except in tests
 	zones      func() tzdata.Database // tzdata.Newest, except in tests
 
 	stateCheckBytes uint64 // the constant of that name, except in tests
@@ -251,6 +253,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.maxVersion == 0 {
 		c.maxVersion = fsm.Version
+	}
+	if c.minVersion == 0 {
+		c.minVersion = engine.MinVersion
 	}
 	if c.Now == nil {
 		c.Now = time.Now

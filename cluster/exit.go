@@ -17,7 +17,7 @@ const (
 	ExitInvariant  = exit.Invariant  // 70: an invariant was violated, which is a bug
 	ExitLogStore   = exit.LogStore   // 71: the log or the vote could not be written, or hung
 	ExitStateStore = exit.StateStore // 72: the state could not be written, or hung
-	ExitVersion    = exit.Version    // 73: written by a newer binary
+	ExitVersion    = exit.Version    // 73: the data is too new for this binary, or its peers too old
 	ExitDivergence = exit.Divergence // 74: this replica's state differs from the others'
 	ExitCorruption = exit.Corruption // 75: data on disk is corrupt or incomplete
 	ExitRemoved    = exit.Removed    // 76: the node was removed from its cluster

@@ -102,14 +102,31 @@ func (i *instance) serve(ctx context.Context, term uint64) error {
 	if err != nil {
 		return err
 	}
-	defer i.startDeliveries(ctx, e)()
-	defer spawn(ctx, func(ctx context.Context) { bulk.Run(ctx, e, n.replica.Machine(), n.clock, n.logger) })()
-	defer i.startZoneUpdater(ctx, e)()
+	defer spawn(ctx, func(ctx context.Context) { i.runDuties(ctx, e) })()
 	defer spawn(ctx, func(ctx context.Context) { pauser.Run(ctx, e) })()
 	n.leading.Store(e)
 	defer n.leading.Store(nil)
 	n.logger.Info("became leader", "term", term)
+	if err := e.CheckUpgraded(); err != nil {
+		n.logger.Warn("no jobs run until the upgrade is finished", "cause", err)
+	}
 	return e.Run(ctx)
+}
+
+// runDuties runs the leader's background work for jobs until ctx is done. It waits for an engine
+// that is not suspended, because a webhook is sent before its delivery is recorded, and would be
+// sent again and again.
+func (i *instance) runDuties(ctx context.Context, e *engine.Engine) {
+	select {
+	case <-e.Upgraded():
+	case <-ctx.Done():
+		return
+	}
+	n := i.node
+	defer i.startDeliveries(ctx, e)()
+	defer spawn(ctx, func(ctx context.Context) { bulk.Run(ctx, e, n.replica.Machine(), n.clock, n.logger) })()
+	defer i.startZoneUpdater(ctx, e)()
+	<-ctx.Done()
 }
 
 // TransferLeadership makes another voter the leader. If to is "", it picks the best of the

@@ -35,12 +35,18 @@ func (n *Node) askToJoin(ctx context.Context, i *instance, found survey) error {
 		n.logger.Info("not a member yet; waiting for a node that knows the leader", "error", found.err)
 		return nil
 	}
+	// A node that stopped beside old peers only after it had joined would leave a dead member.
+	if through.GetClusterVersion() < n.cfg.minVersion {
+		if _, err := n.fetchPeerStatus(ctx, through.address); err != nil {
+			return n.failure()
+		}
+	}
 	err := n.registerAddress(ctx, i, through.address)
 	switch {
 	case err == nil:
 		n.logger.Info("joined the cluster", "through", through.address)
 		return n.changeIdentity(func(id *datadir.Identity) { id.Joining = false })
-	case found.leader != nil && subcode.Of(wire.ErrorInfo(err)) == subcode.NodeRemoved:
+	case found.leader != nil && wire.ErrorInfo(err).GetSubcode() == subcode.NodeRemoved:
 		return n.acceptRemoval(found.leader.NodeId)
 	case errors.Is(err, ErrMisfit):
 		return err

@@ -235,10 +235,9 @@ func (n *Node) apiConfig() api.Config {
 		Streams:      n.streams,
 		Memory:       n.memory,
 
-		OwnerSecret:         n.cfg.OwnerSecret,
-		TokensNoted:         n.tokens.set.Load,
-		UntilFirstToken:     n.tokens.untilFirst,
-		MayForwardUnchecked: n.mayForwardUnchecked,
+		OwnerSecret:     n.cfg.OwnerSecret,
+		TokensNoted:     n.tokens.set.Load,
+		UntilFirstToken: n.tokens.untilFirst,
 	}
 }
 

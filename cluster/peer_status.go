@@ -12,7 +12,6 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/diskspace"
 	"github.com/fanfold/fanfold/cluster/internal/restorewindow"
-	"github.com/fanfold/fanfold/cluster/internal/tokenprobe"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -41,9 +40,7 @@ type peerStatus struct {
 	term       uint64
 	// diverged says that its state differs from the majority's.
 	diverged bool
-	// checksForwarded says that it does not trust a forwarded call for the sender's certificate alone.
-	checksForwarded bool
-	slowDisk        bool // its appends to the log take too long
+	slowDisk bool // its appends to the log take too long
 	// ahead is how far its wall clock is ahead of this node's, with an error of up to half of
 	// roundTrip.
 	ahead, roundTrip time.Duration
@@ -241,6 +238,10 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 		n.dialed.Disconnect(apiAddress) // forwarded calls use the same connection
 		return peerStatus{}, fmt.Errorf("cluster: %s is node %s of cluster %s", apiAddress, s.GetNodeId(), theirs)
 	}
+	n.exitBesideOldPeer(ctx, peerReport{ClusterStatusResponse: s, address: apiAddress}, call.ResponseHeader())
+	if err := n.failure(); err != nil {
+		return peerStatus{}, err
+	}
 	p := s.GetProtection()
 	n.restorable.Add(restorewindow.Report{UntilMS: p.GetRestorableUntilMs(), BrokenMS: p.GetBackupBrokenMs()}, n.now())
 	peer := peerStatus{
@@ -257,7 +258,6 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 		peer.disk.Sample = &diskspace.Sample{Free: d.GetFreeBytes(), Reserve: d.GetReservedBytes(), Written: written}
 	}
 	peer.diverged, peer.slowDisk = s.GetDivergedIndex() != 0, s.GetDisk().GetSlow()
-	peer.checksForwarded = call.ResponseHeader().Get(tokenprobe.ChecksHeader) != ""
 	peer.roundTrip = peer.at.Sub(asked)
 	peer.time = peerTimeOf(s, peer.roundTrip)
 	if s.GetNowMs() != 0 {

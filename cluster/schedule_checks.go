@@ -59,9 +59,6 @@ func (u *zoneUpdater) run(ctx context.Context) {
 
 // update proposes the rules of the zones for which this node has a newer release than the state.
 func (u *zoneUpdater) update(ctx context.Context) error {
-	if u.machine.Version() < fsm.VersionZones {
-		return nil
-	}
 	outdated, err := u.outdated(ctx)
 	if err != nil {
 		return err

@@ -92,7 +92,7 @@ func (n *Node) queueHash(h ownHash) {
 func (n *Node) requestStateChecks(ctx context.Context) error {
 	for n.cfg.StateCheckInterval > 0 && sleep(ctx.Done(), n.cfg.StateCheckInterval) {
 		e, leads := n.Leading()
-		if !leads || len(n.otherMembers()) == 0 || n.Machine().Version() < fsm.VersionRangeHash {
+		if !leads || len(n.otherMembers()) == 0 || e.CheckUpgraded() != nil {
 			continue
 		}
 		wait, cancel := context.WithTimeout(ctx, peerHashWait)

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
@@ -219,13 +218,13 @@ func TestStateCheck_WholeHashClearsTheVerdictOnlyIfItMatches(t *testing.T) {
 	})
 }
 
-// An older binary would hash its whole state for each check. A single node has nobody to ask.
+// A suspended leader writes nothing by itself. A single node has nobody to ask.
 func TestStateCheck_WritesNothingWhenItCannotCompare(t *testing.T) {
 	for name, c := range map[string]struct {
 		ids    []string
 		change func(*Config)
 	}{
-		"before the upgrade is finished": {[]string{"n1", "n2", "n3"}, func(c *Config) { c.maxVersion = fsm.VersionRangeHash - 1 }},
+		"before the upgrade is finished": {[]string{"n1", "n2", "n3"}, release08},
 		"single node":                    {[]string{"n1"}, func(*Config) {}},
 		"disabled":                       {[]string{"n1", "n2", "n3"}, func(c *Config) { c.StateCheckInterval = -1 }},
 	} {

@@ -20,7 +20,7 @@ func (n *Node) Status() Status {
 	s := Status{
 		ClusterID: n.ClusterID(), NodeID: n.cfg.NodeID, Version: n.cfg.Version,
 		AppliedIndex: applied, FlushedIndex: n.replica.Machine().Flushed().Index,
-		ClusterVersion: n.replica.Machine().Version(), NewestVersion: n.cfg.maxVersion,
+		ClusterVersion: n.replica.Machine().Version(), NewestVersion: n.cfg.maxVersion, MinVersion: n.cfg.minVersion,
 		Process: n.process, Advertised: string(n.self), Founders: n.bootstrapPeerList(),
 		DiskFull: n.disk.Low(), BackedUpIndex: n.backedUp.Load(), BackupFollows: n.backupActive.Load(),
 		GivingWay:       n.throttledNamespaces(),

@@ -134,25 +134,6 @@ func (n *Node) askForTokens(ctx context.Context, address string) tokenprobe.Answ
 	return tokenprobe.Ask(ctx, n.forwarding, address, n.ClusterID())
 }
 
-// mayForwardUnchecked implements api.Config.MayForwardUnchecked.
-//
-// Over TLS, a node before release 0.6 trusts every call that comes with a node's certificate. Such a
-// node is asked before each call, because the first token can be created at any moment. Without TLS,
-// it rejects the call itself.
-func (n *Node) mayForwardUnchecked(ctx context.Context, address string) bool {
-	if n.secure == nil {
-		return true
-	}
-	if peer, fresh := n.peers.get(n.memberAtAPI(address)); fresh && peer.checksForwarded {
-		return true
-	}
-	answer := n.askForTokens(ctx, address)
-	if leader, known := n.LeaderAPI(); answer == tokenprobe.Unknown && known && leader != address {
-		answer = n.askForTokens(ctx, leader) // a follower before release 0.5 does not say
-	}
-	return answer == tokenprobe.Absent || answer == tokenprobe.NoneHere
-}
-
 // noteTokens sets or clears the note. It is not cleared while the state has tokens, because the
 // leader's answer may be older than they are.
 func (n *Node) noteTokens(exist bool) {

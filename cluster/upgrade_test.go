@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -47,21 +48,16 @@ func TestFinishUpgrade_WaitsForEveryNode(t *testing.T) {
 	})
 }
 
-// TestNewCluster_BeginsWhereItsOldestFounderIs: a program that does not know the version of the
-// first entry would stop there.
-func TestNewCluster_BeginsWhereItsOldestFounderIs(t *testing.T) {
-	for knows, want := range map[uint32]uint32{fsm.Version: fsm.Version, 1: 1} {
-		synctest.Test(t, func(t *testing.T) {
-			ids := []string{"n1", "n2", "n3"}
-			w := newWorld(t, ids...)
-			for _, id := range ids {
-				w.start(id, func(c *Config) { c.maxVersion = knows })
-			}
-			if got := w.leader(ids...).replica.Machine().Version(); got != want {
-				t.Errorf("founders that know version %d: the cluster is at %d, want %d", knows, got, want)
-			}
-		})
-	}
+func TestNewCluster_NeverStartsBelowTheMinimumVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, threeNodes...)
+		for _, id := range threeNodes {
+			w.start(id, func(c *Config) { c.maxVersion = 1 })
+		}
+		if got := w.leader(threeNodes...).Machine().Version(); got != engine.MinVersion {
+			t.Errorf("got version %d, want %d", got, engine.MinVersion)
+		}
+	})
 }
 
 func TestFinishUpgrade_NamesSeveralNodesInThePlural(t *testing.T) {

@@ -16,9 +16,6 @@ import (
 func TestGates_ARateIsKeptBeforeTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
-		if _, err := w.eng.FinishUpgrade(w.ctx()); err != nil {
-			t.Fatal(err)
-		}
 		bound := func(n uint64) {
 			if _, err := w.eng.SetNamespace(w.ctx(), &fsmpb.SetNamespace{Name: "loud", Rate: &fsmpb.Rate{N: n, PeriodMs: 1000}}); err != nil {
 				t.Fatal(err)
@@ -67,9 +64,6 @@ func TestGates_ARateIsKeptBeforeTheLog(t *testing.T) {
 func TestGates_WhatWasSubmittedBeforeIsAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
-		if _, err := w.eng.FinishUpgrade(w.ctx()); err != nil {
-			t.Fatal(err)
-		}
 		if _, err := w.eng.SetNamespace(w.ctx(), &fsmpb.SetNamespace{Name: "loud", Rate: &fsmpb.Rate{N: 2, PeriodMs: 24 * 3600 * 1000}}); err != nil {
 			t.Fatal(err)
 		}

@@ -133,6 +133,10 @@ type Engine struct {
 	ran         atomic.Bool
 	created     time.Time // origin of mono
 
+	versionAtStart uint32        // the cluster's version when the engine was created
+	suspended      atomic.Bool   // see MinVersion; only the loop clears it
+	upgraded       chan struct{} // closed when suspended is not set
+
 	webhooks chan struct{} // capacity 1: a delivery is due
 	bulks    chan struct{} // capacity 1: a bulk operation has started
 
@@ -150,6 +154,7 @@ type Engine struct {
 	timer     *time.Timer     // the next liveness check or deadline
 	reliable  <-chan struct{} // the latest result of Config.Reliable
 	due       dueTimes
+	frozen    stamp // the times of every entry while the engine is suspended
 	sessions  sessions
 	watched   registry
 	reads     reads
@@ -168,7 +173,7 @@ func New(cfg Config) (*Engine, error) {
 		return nil, err
 	}
 	limit := load{cfg.QueueCommands, cfg.QueueBytes}
-	return &Engine{
+	e := &Engine{
 		cfg:         cfg,
 		log:         cfg.Log,
 		inbox:       newInbox([classes]load{urgent: limit, bulk: limit}),
@@ -181,7 +186,16 @@ func New(cfg Config) (*Engine, error) {
 		webhooks:    make(chan struct{}, 1),
 		bulks:       make(chan struct{}, 1),
 		watched:     newRegistry(cfg.Watched),
-	}, nil
+
+		versionAtStart: cfg.Machine.Version(),
+		upgraded:       make(chan struct{}),
+	}
+	if e.versionAtStart < MinVersion {
+		e.suspended.Store(true)
+	} else {
+		close(e.upgraded)
+	}
+	return e, nil
 }
 
 // Run leads for one term. It returns nil when ctx is canceled, ErrOutcomeUnknown when the outcome
@@ -203,23 +217,30 @@ func (e *Engine) Run(ctx context.Context) error {
 	return err
 }
 
-// begin loads the sessions, leases and timers that the term starts with.
+// begin starts the term.
 func (e *Engine) begin(ctx context.Context) error {
 	v := e.cfg.Machine.View()
 	defer v.Close()
+	twoTimes := e.cfg.Machine.TwoTimes()
+	e.cfg.Time.begin(v.NowMS(), v.WallMS(), twoTimes)
+	e.frozen = stamp{nowMS: v.NowMS(), wallMS: v.WallMS(), twoTimes: twoTimes}
+	e.distributed = v.Index()
+	e.timer = time.NewTimer(0)
+	e.verifyCtx = ctx
+	return e.takeOver(v)
+}
+
+// takeOver loads the sessions, leases and timers that the previous leader has left.
+func (e *Engine) takeOver(v *fsm.View) error {
 	all, err := v.Sessions()
 	if err != nil {
 		return fmt.Errorf("engine: read sessions: %w", err)
 	}
-	e.cfg.Time.begin(v.NowMS(), v.WallMS(), e.cfg.Machine.TwoTimes())
-	e.distributed = v.Index()
 	e.sessions.load(all, e.mono())
 	if err := e.loadTaskHeartbeats(v); err != nil {
 		return fmt.Errorf("engine: read leases: %w", err)
 	}
 	e.due.set(v.NextDueMS(), true) // timers that fell due between the terms fire at once
-	e.timer = time.NewTimer(0)
-	e.verifyCtx = ctx
 	return e.detachSessions(v.NowMS(), v.WallMS())
 }
 
@@ -266,6 +287,9 @@ func (e *Engine) receive() {
 // untilNext returns how long the loop may sleep if nothing happens.
 func (e *Engine) untilNext() time.Duration {
 	now, _ := e.cfg.Time.micros(e.cfg.Machine.TwoTimes())
+	if e.suspended.Load() {
+		return clockEvery // nothing falls due
+	}
 	e.reliable = e.cfg.Reliable()
 	wait := e.due.wait(now, len(e.inFlight), e.reliable != nil)
 	if len(e.sessions.byID) > 0 && (e.reliable == nil || e.sessions.needsChecks()) {
@@ -281,7 +305,7 @@ func (e *Engine) untilNext() time.Duration {
 // due.
 func (e *Engine) checkLiveness() {
 	now := e.mono()
-	if len(e.sessions.byID) > 0 && e.sessions.untilCheck(now) == 0 {
+	if len(e.sessions.byID) > 0 && e.sessions.untilCheck(now) == 0 && !e.suspended.Load() {
 		gap := now - e.sessions.lastCheck
 		e.checkSessions(now)
 		e.timeOutAttempts(now, gap)

@@ -70,7 +70,7 @@ type outcome struct {
 func (e *Engine) proposeReady() {
 	for {
 		if quiet := e.classifyLanes(); e.quietInFlight() < e.cfg.Depth {
-			if now := e.stamp(); (quiet > 0 || e.due.wantsTick(now, len(e.inFlight))) && e.enoughQueued() {
+			if now := e.stamp(); (quiet > 0 || e.wantsTick(now)) && e.enoughQueued() {
 				e.propose(now, e.entryLimit(), false)
 				continue
 			}
@@ -159,7 +159,7 @@ func (e *Engine) fill(now stamp, full load, throttled bool) *entry {
 	e.inbox.proposed(e.dequeued, e.meter.count(submitted, e.mono()))
 	clear(e.dequeued)
 	e.dequeued = e.dequeued[:0]
-	if en.commands == 0 && !e.due.wantsTick(now, len(e.inFlight)) {
+	if en.commands == 0 && !e.wantsTick(now) {
 		return nil
 	}
 	return en
@@ -194,6 +194,9 @@ func (e *Engine) settle(o outcome) error {
 		return e.failed(o)
 	}
 	o.en.outcome = &o
+	if err := e.resumeIfUpgraded(); err != nil { // before the caller of FinishUpgrade is answered
+		return err
+	}
 	for len(e.inFlight) > 0 && e.inFlight[0].outcome != nil {
 		en := e.inFlight[0]
 		e.inFlight = slices.Delete(e.inFlight, 0, 1)

@@ -310,9 +310,6 @@ func TestBatch_OutcomesThatComeOutOfOrderArePassedOnInOrder(t *testing.T) {
 func TestBatch_LargeJobsInOneEntryAreDoneInSeveral(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{EntryBytes: 8 << 20})
-		if _, err := w.eng.FinishUpgrade(w.ctx()); err != nil {
-			t.Fatal(err)
-		}
 		w.quiet()
 		all := jobs(8, chain(t, "a", 5000), `1`)
 		for i, a := range w.submit(all...) {

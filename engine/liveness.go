@@ -18,8 +18,7 @@ import (
 // long as leaders change. So the state stores since when each session that is not attached has been
 // silent, and the time of the newest entry tells the next leader how long that was. A stored
 // silence must be cleared before the worker is told that its lease is renewed, or the next leader
-// could end that lease early. Before fsm.VersionSilence, nothing is stored and each term starts
-// with a full TTL.
+// could end that lease early.
 
 const (
 	// livenessEvery is how often the loop checks the sessions. A session is closed up to this much
@@ -52,12 +51,11 @@ func (l *liveness) silence(now time.Duration) time.Duration {
 	return now - time.Duration(l.lastHeard.Load())
 }
 
-func (e *Engine) storesSilence() bool { return e.cfg.Machine.Version() >= fsm.VersionSilence }
-
 // detachSessions proposes the first entry of a term, which makes every session silent. nowMS and
-// wallMS are the times of the previous entry.
+// wallMS are the times of the previous entry. A suspended engine proposes it too if the cluster's
+// version has it, so that the end of the upgrade dispatches nothing to workers that are gone.
 func (e *Engine) detachSessions(nowMS, wallMS int64) error {
-	if len(e.sessions.byID) == 0 || !e.storesSilence() {
+	if len(e.sessions.byID) == 0 || e.cfg.Machine.Version() < fsm.VersionSilence {
 		return nil
 	}
 	for _, sess := range e.sessions.byID {
@@ -178,15 +176,10 @@ func (a *attached) settle(r *request, err error) {
 // markAway stops grants to a session, and stores its silence. That of a disconnected session counts
 // from the end of its stream, which lets a reader of the log tell the two states apart.
 func (e *Engine) markAway(sess *session) {
-	if e.cfg.Machine.Version() < fsm.VersionConnected {
-		return
-	}
 	c := &fsmpb.SetConnected{Session: sess.id}
-	if e.storesSilence() {
-		sess.stored.Store(true)
-		if sess.reconnectBy == 0 {
-			c.SilentMs = sess.silence(e.mono()).Milliseconds()
-		}
+	sess.stored.Store(true)
+	if sess.reconnectBy == 0 {
+		c.SilentMs = sess.silence(e.mono()).Milliseconds()
 	}
 	sess.away = true
 	sess.changes++
@@ -308,17 +301,12 @@ func (e *Engine) checkSessions(now time.Duration) {
 		e.releaseUnsent(sess)
 		e.closeSession(sess, true)
 	}
-	if e.storesSilence() {
-		e.storeSilence(now)
-	}
+	e.storeSilence(now)
 }
 
 // releaseUnsent requeues the tasks of a lost session that never left this leader, so that they
 // count no crash. That is safe only now, when no stream can send them any more.
 func (e *Engine) releaseUnsent(sess *session) {
-	if !e.storesSilence() {
-		return
-	}
 	if sess.stream != nil {
 		sess.unsent = sess.stream.takeUnsent()
 	}

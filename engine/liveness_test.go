@@ -9,18 +9,10 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-func (w *world) upgrade() {
-	w.t.Helper()
-	if _, err := w.eng.FinishUpgrade(w.ctx()); err != nil {
-		w.t.Fatal(err)
-	}
-}
-
 // After a worker process has died, tasks go to its replacement.
 func TestSession_WhoseConnectionHasEndedIsGrantedNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
-		w.upgrade()
 		dead := w.connect(2, "a")
 		w.submit(job(single(t, "a"), `1`))
 		held := grants(t, dead, 1)[0]
@@ -39,28 +31,9 @@ func TestSession_WhoseConnectionHasEndedIsGrantedNothing(t *testing.T) {
 	})
 }
 
-// A node that runs an older binary would stop at SetConnected.
-func TestSession_InAnOldClusterEndsWithItsConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, Config{})
-		dead := w.connect(1, "a")
-		w.quiet()
-		dead.Detach()
-		w.quiet()
-		if n := w.eng.Stats().Entries; n != w.before || w.m.Version() != 1 {
-			t.Errorf("something was written in a cluster at version %d", w.m.Version())
-		}
-		time.Sleep(reconnectGrace + 2*livenessEvery)
-		if c := w.counters(); c.SessionsLost != 1 {
-			t.Errorf("%+v", c)
-		}
-	})
-}
-
 func TestSession_ThatReconnectsInTimeKeepsItsLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
-		w.upgrade()
 		s := w.connect(2, "a")
 		w.submit(job(single(t, "a"), `1`))
 		held := grants(t, s, 1)[0]
@@ -92,7 +65,6 @@ func TestSession_ThatReconnectsInTimeKeepsItsLeases(t *testing.T) {
 func TestSession_ThatWentAwayBeforeTheTermHasItsTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
-		w.upgrade()
 		s := w.connect(1, "a")
 		s.Detach()
 		w.quiet()
@@ -144,7 +116,6 @@ func singleWith(t testing.TB, o dag.Options) []byte {
 func TestSession_GetsNoTaskUntilItHasAttachedToTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
-		w.upgrade()
 		w.connect(2, "a") // dies with the leader
 		survivor := w.connect(2, "a").Session()
 		delayed := job(single(t, "a"), `1`)
@@ -163,7 +134,6 @@ func TestSession_TimeWithoutHeartbeatsAccumulatesAcrossLeaders(t *testing.T) {
 	for _, term := range []time.Duration{600 * time.Millisecond, 3 * time.Second, 9 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, Config{})
-			w.upgrade()
 			w.connect(1, "a") // freezes
 			var served time.Duration
 			const step = 100 * time.Millisecond
@@ -185,7 +155,6 @@ func TestSession_TimeWithoutHeartbeatsAccumulatesAcrossLeaders(t *testing.T) {
 func TestSession_IsNotWelcomedWhileItsSilenceIsStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
-		w.upgrade()
 		s := w.connect(1, "a")
 		for _, renew := range []func() error{
 			func() error { return s.Renew(w.ctx()) },
@@ -216,7 +185,6 @@ func TestSession_IsNotWelcomedWhileItsSilenceIsStored(t *testing.T) {
 func TestSession_ThatMissesAHeartbeatGetsNoTaskUntilItIsHeard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
-		w.upgrade()
 		s := w.connect(1, "a")
 		poll, _, err := w.eng.OpenStream(w.ctx(), Hello{Open: openCommand(1, "a"), Polls: true, Wait: time.Minute})
 		if err != nil {
@@ -248,7 +216,6 @@ func TestSession_AnUnsentTaskDoesNotCountAsACrash(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, Config{})
-			w.upgrade()
 			once := singleWith(t, dag.Options{Retry: dag.Retry{CrashLimit: 1}})
 			s := w.connect(2, "a")
 			w.submit(job(once, `1`))
@@ -268,7 +235,6 @@ func TestSession_AnUnsentTaskDoesNotCountAsACrash(t *testing.T) {
 func TestSession_TimeoutDuringAnOutageWaitsForTheReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
-		w.upgrade()
 		s := w.connect(2, "a")
 		w.submit(jobs(2, singleWith(t, dag.Options{TimeoutMS: 5000}), `1`)...)
 		all := grants(t, s, 2)
@@ -288,7 +254,6 @@ func TestSession_TimeoutDuringAnOutageWaitsForTheReport(t *testing.T) {
 func TestSession_WhoseStreamThisNodeEndedHasItsTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
-		w.upgrade()
 		s := w.connect(1, "a")
 		s.Abandon()
 		time.Sleep(ttl - time.Second)
@@ -317,7 +282,6 @@ func TestOpenStream_ALateHelloDoesNotReplaceItsSuccessor(t *testing.T) {
 func TestHold_LeasesDoNotExpireDuringTheWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
-		w.upgrade()
 		s := w.connect(1, "a")
 		w.submit(job(singleWith(t, dag.Options{HeartbeatMS: 1000}), `1`))
 		held := grants(t, s, 1)[0]
@@ -335,7 +299,6 @@ func TestHold_LeasesDoNotExpireDuringTheWait(t *testing.T) {
 func TestHold_PausesAHeartbeatTimeoutWithoutRestartingIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
-		w.upgrade()
 		s := w.connect(1, "a")
 		w.submit(job(singleWith(t, dag.Options{HeartbeatMS: 1000}), `1`))
 		grants(t, s, 1)

@@ -76,26 +76,6 @@ type noReply struct{}
 
 func (noReply) settle(*request, error) {}
 
-// checkVersion rejects commands that the cluster's version does not have yet, because a node that
-// runs an older binary stops at a command that it does not know. A field that was added to a command
-// later is for its proposer to check.
-func (e *Engine) checkVersion(cmds []*fsmpb.Command) error {
-	version := e.cfg.Machine.Version()
-	if version >= fsm.Version { // the usual case costs no lookup
-		return nil
-	}
-	for _, c := range cmds {
-		if version < fsm.RequiredVersion(c) {
-			return &fsm.Refusal{
-				Code: fsm.CodeConflict,
-				Message: "this operation requires a finished cluster upgrade: " +
-					"upgrade all nodes, then run `fanfold cluster upgrade finish`",
-			}
-		}
-	}
-	return nil
-}
-
 // newRequest checks and encodes commands. Every command that the engine proposes passes through it.
 func (e *Engine) newRequest(namespace string, cmds []*fsmpb.Command, to reply) (*request, error) {
 	if err := e.checkVersion(cmds); err != nil {

@@ -8,9 +8,6 @@ import (
 func TestSessionOf_KnowsAKeyForTheLifeOfItsSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
-		if _, err := w.eng.FinishUpgrade(w.ctx()); err != nil {
-			t.Fatal(err)
-		}
 		open := openCommand(1, "a")
 		open.Key = NewSessionKey()
 		_, welcome, err := w.eng.OpenStream(w.ctx(), Hello{Open: open})

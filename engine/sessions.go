@@ -102,10 +102,8 @@ func (s *sessions) end(err error) {
 // closeSession ends a session that is lost, or else one whose worker was never welcomed.
 func (e *Engine) closeSession(sess *session, lost bool) {
 	sess.closing = true
-	e.enqueue(sess.namespace, closeCommand(sess.id, lost, !lost && e.knowsUnstarted()))
+	e.enqueue(sess.namespace, closeCommand(sess.id, lost, !lost))
 }
-
-func (e *Engine) knowsUnstarted() bool { return e.cfg.Machine.Version() >= fsm.VersionAtMostOnce }
 
 func closeCommand(id uint64, lost, unstarted bool) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: &fsmpb.CloseSession{Session: id, Lost: lost, Unstarted: unstarted}}}

@@ -80,12 +80,11 @@ func TestSession_ThatIsHeardLives(t *testing.T) {
 	})
 }
 
-func TestSession_ANewTermGivesAFullFreshTTL(t *testing.T) {
+func TestSession_OfAnEarlierTermCanBeResumedWithinItsTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
 		s := w.connect(1, "a")
 		id := s.Session()
-		time.Sleep(ttl - time.Second)
 		if err := w.endTerm(); err != nil {
 			t.Fatal(err)
 		}

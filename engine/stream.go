@@ -151,7 +151,7 @@ func (s *Stream) Take(o *Outgoing) error {
 func (s *Stream) Drain(ctx context.Context) error { return s.drain(ctx, false) }
 
 // EndDrain is Drain for a worker that has stopped waiting for its tasks. Losing it releases them.
-func (s *Stream) EndDrain(ctx context.Context) error { return s.drain(ctx, s.e.knowsUnstarted()) }
+func (s *Stream) EndDrain(ctx context.Context) error { return s.drain(ctx, true) }
 
 func (s *Stream) drain(ctx context.Context, stopped bool) error {
 	_, _, err := s.e.executeOne(For(ctx, s.namespace()), urgent, &fsmpb.Command{Kind: &fsmpb.Command_DrainSession{
@@ -195,7 +195,7 @@ func (s *Stream) Prefetch(ctx context.Context, tasks []QueueTasks) error {
 type QueueTasks struct {
 	Queue string
 	Tasks uint32
-	Slots uint32 // if positive, the queue's slots are set instead; from fsm.VersionExtraSlots
+	Slots uint32 // if positive, the queue's slots are set instead
 }
 
 // Goodbye closes the session. Its remaining tasks are requeued, which does not count as an attempt.
@@ -205,7 +205,7 @@ func (s *Stream) Goodbye(ctx context.Context) error { return s.Leave(ctx, false)
 // Leave is Goodbye for a worker that can tell whether all of the remaining tasks are unstarted. Only
 // then do those that run at most once survive.
 func (s *Stream) Leave(ctx context.Context, unstarted bool) error {
-	_, _, err := s.e.executeOne(For(ctx, s.namespace()), urgent, closeCommand(s.Session(), false, unstarted && s.e.knowsUnstarted()))
+	_, _, err := s.e.executeOne(For(ctx, s.namespace()), urgent, closeCommand(s.Session(), false, unstarted))
 	return err
 }
 

@@ -30,7 +30,6 @@ func TestSubmitInOrder_NothingOvertakesADeferredJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fsmtest.SetEntryBudget(t, 1) // an entry applies only its first command
 		w := newWorld(t, Config{EntryCommands: 4})
-		w.upgrade()
 		var applied, want []string
 		w.quiet()
 		w.m.Opts.OnCommand = func(c *fsmpb.Command) { applied = append(applied, string(c.GetSubmitJob().GetJob())) }
@@ -48,7 +47,6 @@ func TestSubmitInOrder_NothingOvertakesADeferredJob(t *testing.T) {
 func TestSubmitInOrder_ARateLimitStopsOnlyNewJobsOfTheKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{EntryBytes: 2000})
-		w.upgrade()
 		all := withOneKey(jobsOf(t, "a", 40))
 		w.submit(all[38].Job)
 		all[39].Key = 1

@@ -214,7 +214,7 @@ func (s *Stream) timeOut(f fsm.Fence, d *sentAttempt, slack time.Duration) bool 
 		return false
 	}
 	s.e.enqueue(s.namespace(), &fsmpb.Command{Kind: &fsmpb.Command_FailTask{FailTask: &fsmpb.FailTask{
-		Session: s.Session(), Fence: f.Proto(), Task: d.task.Proto(), Timeout: true, Stuck: s.e.cfg.Machine.Version() >= fsm.VersionAnnounce,
+		Session: s.Session(), Fence: f.Proto(), Task: d.task.Proto(), Timeout: true, Stuck: true,
 		Error: &fsmpb.Error{Type: "fanfold.Timeout", Message: fmt.Sprintf("the attempt exceeded its timeout of %v", d.timeout)},
 	}}})
 	d.timeout = 0

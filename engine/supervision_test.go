@@ -14,9 +14,6 @@ import (
 func supervised(t *testing.T, timeout time.Duration) (*world, *Stream, fsm.Grant) {
 	t.Helper()
 	w := newWorld(t, Config{})
-	if _, err := w.eng.FinishUpgrade(w.ctx()); err != nil {
-		t.Fatal(err)
-	}
 	b := dag.NewBuilder("one")
 	b.Output(b.Task("s", dag.Step{Task: "a", Input: dag.Input(), Options: dag.Options{TimeoutMS: timeout.Milliseconds(), Retry: dag.Retry{MaxAttempts: 1}}}))
 	graph, err := b.Build()

@@ -14,6 +14,9 @@ type stamp struct {
 }
 
 func (e *Engine) stamp() (s stamp) {
+	if e.suspended.Load() {
+		return e.frozen
+	}
 	s.twoTimes = e.cfg.Machine.TwoTimes()
 	now, ahead := e.cfg.Time.micros(s.twoTimes)
 	s.nowMS, s.wallMS = now/1000, (now+ahead)/1000
@@ -70,6 +73,15 @@ func (d *dueTimes) stamped(now stamp) {
 }
 
 // wantsTick reports whether an entry is needed now even if it is empty.
+func (e *Engine) wantsTick(now stamp) bool {
+	if e.suspended.Load() {
+		// Raft starts a term with entries that no state machine sees. Until one follows that it
+		// does see, every node takes itself for stuck, and rejects backups.
+		return e.proposed == 0
+	}
+	return e.due.wantsTick(now, len(e.inFlight))
+}
+
 func (d *dueTimes) wantsTick(now stamp, inFlight int) bool {
 	if now.ahead() != d.last.ahead() {
 		return true

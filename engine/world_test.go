@@ -141,6 +141,12 @@ func (g *gate) release() {
 // included, runs on virtual time.
 func newWorld(t testing.TB, cfg Config) *world {
 	t.Helper()
+	return newWorldAfter(t, cfg, fsm.FinishUpgrade(fsm.Version))
+}
+
+// newWorldAfter is newWorld for a state that an earlier leader has left after an entry with cmds.
+func newWorldAfter(t testing.TB, cfg Config, cmds ...*fsmpb.Command) *world {
+	t.Helper()
 	_, bench := t.(*testing.B)
 	m, err := fsm.Open(vfs.NewMem(), "state", fsm.Options{Logger: slog.New(slog.DiscardHandler), CheckInvariants: !bench && !testing.Short()})
 	if err != nil {
@@ -153,6 +159,15 @@ func newWorld(t testing.TB, cfg Config) *world {
 			t.Errorf("local log: %v", err)
 		}
 	})
+	first, err := fsm.EncodeEntry(time.Now().UnixMilli(), cmds)
+	if err != nil {
+		t.Fatal(err)
+	}
+	applied := make(chan error)
+	w.log.Propose(first, func(_ *fsm.Result, err error) { applied <- err })
+	if err := <-applied; err != nil {
+		t.Fatal(err)
+	}
 	w.begin()
 	t.Cleanup(func() {
 		w.log.release()

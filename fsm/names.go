@@ -242,68 +242,31 @@ const (
 	ChunkBytes        = job.ChunkBytes
 	VersionConnected  = meta.VersionConnected
 	VersionStartJob   = meta.VersionStartJob
-	VersionRetryNow   = meta.VersionRetryNow
 	VersionManageJobs = meta.VersionManageJobs
 	VersionSignals    = meta.VersionSignals
 	VersionTokens     = meta.VersionTokens
 	VersionBounds     = meta.VersionBounds
 	VersionAudit      = meta.VersionAudit
 	VersionNamespaces = meta.VersionNamespaces
-	VersionByValue    = meta.VersionByValue
 	VersionRangeHash  = meta.VersionRangeHash
 	// VersionDiskPause is the version from which SetDiskPause may be proposed.
 	VersionDiskPause = meta.VersionDiskPause
 	// VersionFamilyRetry is the version from which a redrive can retry top-level jobs.
 	VersionFamilyRetry = meta.VersionFamilyRetry
 
-	VersionErrorDetails = meta.VersionErrorDetails
-	VersionTypedValues  = meta.VersionTypedValues
-	// VersionSessionKeys is the version from which OpenSession may have a key.
-	VersionSessionKeys = meta.VersionSessionKeys
 	// VersionSilence is the version from which DetachSessions, SetConnected.silent_ms and the reasons
 	// of ReleaseTask may be proposed.
-	VersionSilence = meta.VersionSilence
-	// VersionProcessCrash is the version from which FailTask may report a crash.
-	VersionProcessCrash = meta.VersionProcessCrash
-	// VersionAtMostOnce is the version from which tasks may run at most once, and releases may say that
-	// a task has not started.
-	VersionAtMostOnce = meta.VersionAtMostOnce
-	VersionAccounts   = meta.VersionAccounts
-	VersionCatalog    = meta.VersionCatalog
-	// VersionPauses is the version from which a limit may have the kind PAUSE.
-	VersionPauses = meta.VersionPauses
+	VersionSilence  = meta.VersionSilence
+	VersionAccounts = meta.VersionAccounts
+	VersionCatalog  = meta.VersionCatalog
 	// VersionHolds is the version from which durable functions may be strict.
 	VersionHolds = meta.VersionHolds
-	// VersionMessages is the version from which the fields for the messages of functions may be
-	// proposed.
-	VersionMessages = meta.VersionMessages
 	// VersionBulk is the version from which bulk operations may be proposed.
 	VersionBulk = meta.VersionBulk
-	// VersionOperations is the version from which bulk operations may start jobs and include
-	// descendants, a pause may have a partition, and a queue a latency target.
-	VersionOperations = meta.VersionOperations
-	// VersionInputFilter is the version from which a bulk operation may select jobs by their input.
-	VersionInputFilter = meta.VersionInputFilter
-	// VersionStartedFirst is the version from which a queue may serve started jobs first.
-	VersionStartedFirst = meta.VersionStartedFirst
-	// VersionRetryInput is the version from which a retry may have an input.
-	VersionRetryInput = meta.VersionRetryInput
-	// VersionRepair is the version from which a retry may name steps.
-	VersionRepair = meta.VersionRepair
-	// VersionUnreachable is the version from which FailTask may report an unreachable service.
-	VersionUnreachable = meta.VersionUnreachable
-	// VersionForks is the version from which a fork may replace its original.
-	VersionForks = meta.VersionForks
 	// VersionCancelKeys is the version from which a bulk cancellation keeps the keys of its jobs.
 	VersionCancelKeys = meta.VersionCancelKeys
 	// VersionRemovedNodes is the version from which the state records removed nodes.
 	VersionRemovedNodes = meta.VersionRemovedNodes
-	// VersionEventPatterns is the version from which event filters may have wildcards and actions.
-	VersionEventPatterns = meta.VersionEventPatterns
-	// VersionRequests is the version from which requests and their replies may be proposed.
-	VersionRequests = meta.VersionRequests
-	// VersionKeyOrder is the version from which a unique key may have the policy WAIT or a shared scope.
-	VersionKeyOrder = meta.VersionKeyOrder
 	// VersionAnnounce is the version from which workers' announcements may be proposed.
 	VersionAnnounce = meta.VersionAnnounce
 	// VersionScopedDefaults is the version from which an announcement may name its scope and caller.
@@ -548,10 +511,7 @@ type (
 )
 
 const (
-	VersionFunctions     = meta.VersionFunctions
-	VersionBegunSteps    = meta.VersionBegunSteps
-	VersionSignalBatches = meta.VersionSignalBatches
-	VersionExtraSlots    = meta.VersionExtraSlots
+	VersionFunctions = meta.VersionFunctions
 
 	MaxJournalRecords = job.MaxWriteRecords
 	MaxAwaited        = job.MaxAwaited

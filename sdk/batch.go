@@ -81,8 +81,7 @@ func (b *BatchCallback) message() *apiv1.BatchCallback {
 	if b == nil {
 		return nil
 	}
-	plain, typed := splitGraph(b.graph)
-	return &apiv1.BatchCallback{Graph: plain, TypedGraph: typed, Data: b.data}
+	return &apiv1.BatchCallback{Graph: b.graph, Data: b.data}
 }
 
 // Batch is a handle to a group of jobs with completion callbacks. It holds only the ID and is safe

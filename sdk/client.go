@@ -16,7 +16,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/fanfold/fanfold/sdk/api/newer"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -221,13 +220,13 @@ const maxMessage = 32 << 20
 
 // api creates the API stub of one node.
 func (c *Client) api(base string) apiv1connect.FanfoldClient {
-	return newer.Than(apiv1connect.NewFanfoldClient(c.router.Requester(base, c.calls), base,
+	return apiv1connect.NewFanfoldClient(c.router.Requester(base, c.calls), base,
 		connect.WithCodec(wire.Codec{}),
 		connect.WithReadMaxBytes(maxMessage),
 		// Without this, Connect asks for gzip, and the leader spends its time on it.
 		connect.WithAcceptCompression("gzip", nil, nil),
 		connect.WithInterceptors(c.cfg.Interceptors...),
-	))
+	)
 }
 
 // pick returns the base URL and the stub of the node for the next call.

@@ -227,7 +227,8 @@ func (c *Client) classify(base string, err error) verdict {
 			c.router.Forget(base)
 			return verdict{err: err, unknown: true}
 		case "UNAUTHENTICATED":
-			// A leader of 0.8 or earlier says this about the node that has forwarded the call.
+			// Another node serves the call, if the rejected certificate is that of a forwarding
+			// node.
 			if api.subcode == subcode.NodeRemoved {
 				warn.Once(c.log, api.Message, "fanfold: a call came from a removed node, and is retried: "+
 					"remove that node from the addresses, and do not use its certificate", "error", err)

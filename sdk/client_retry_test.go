@@ -16,6 +16,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/versioncheck"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
@@ -74,8 +75,7 @@ func TestClient_APauseBeyondTheDeadlineIsSaid(t *testing.T) {
 	})
 }
 
-// olderNode accepts any job without a key, rejects the graph of one with a key, and implements no
-// other call.
+// olderNode accepts any job, and implements no other call.
 type olderNode struct {
 	apiv1connect.UnimplementedFanfoldHandler
 	version atomic.Uint32
@@ -92,9 +92,6 @@ func (n *olderNode) SubmitStream(_ context.Context, s *connect.BidiStream[apiv1.
 			return nil
 		}
 		result := &apiv1.SubmitResult{Id: q.Jobs[0].Id}
-		if q.Jobs[0].Key != "" {
-			result.Error = &apiv1.ErrorInfo{Code: "INVALID", Message: `the graph is not right: dag: step "a": the kind is "signal": use task, map or fold`}
-		}
 		if err := s.Send(&apiv1.SubmitJobsResponse{Results: []*apiv1.SubmitResult{result}}); err != nil {
 			return err
 		}
@@ -103,8 +100,9 @@ func (n *olderNode) SubmitStream(_ context.Context, s *connect.BidiStream[apiv1.
 
 var olderTask = NewTask("older.task", func(_ context.Context, n int) (int, error) { return n, nil })
 
-func TestClient_SaysWhatAnOlderNodeLacks(t *testing.T) {
+func TestClient_DoesNotCallANodeBeforeTheMinimumVersion(t *testing.T) {
 	node := new(olderNode)
+	node.version.Store(versioncheck.MinVersion - 1)
 	_, handler := apiv1connect.NewFanfoldHandler(node)
 	server := httptest.NewUnstartedServer(wire.Duplex(handler))
 	server.Config.Protocols = new(http.Protocols)
@@ -117,32 +115,26 @@ func TestClient_SaysWhatAnOlderNodeLacks(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	submit := func(o SubmitOption) error {
-		_, err := olderTask.Submit(t.Context(), c, 1, o)
+	submit := func() error {
+		_, err := olderTask.Submit(t.Context(), c, 1)
 		return err
 	}
-	list := func(text string) error {
+	list := func() error {
 		return c.Call(t.Context(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			_, err := api.ListJobs(ctx, &apiv1.ListJobsRequest{Text: text})
+			_, err := api.ListJobs(ctx, new(apiv1.ListJobsRequest))
 			return err
 		})
 	}
-	for what, err := range map[string]error{
-		"attributes":           submit(Attributes(map[string]string{"a": "b"})),
-		"jobs that are pinned": submit(OnVersion("v2")),
-		"all of this graph":    submit(JobKey("k")),
-		"lists of jobs":        list("a text"),
-		"this call":            list(""),
-	} {
-		if err == nil || !strings.Contains(err.Error(), "older version that does not support "+what) {
-			t.Errorf("%s: %v", what, err)
+	for what, err := range map[string]error{"a submission": submit(), "a list": list()} {
+		if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "n1 runs a release before 0.9") {
+			t.Errorf("%s: got %v, want a conflict that names the node", what, err)
 		}
 	}
-	if err := submit(RunIn(time.Hour)); err != nil {
-		t.Errorf("what it knows: %v", err)
-	}
-	node.version.Store(3)
-	if err := submit(OnVersion("v2")); err != nil {
+	node.version.Store(versioncheck.MinVersion)
+	if err := submit(); err != nil {
 		t.Errorf("after its upgrade: %v", err)
+	}
+	if err := list(); err == nil || !strings.Contains(err.Error(), "does not support this call") {
+		t.Errorf("a call that the node lacks: %v", err)
 	}
 }

@@ -238,8 +238,8 @@ func apiError(info *apiv1.ErrorInfo) *APIError {
 		Code: info.GetCode(), Message: info.GetMessage(), Leader: info.GetLeader(),
 		RetryAfter: time.Duration(info.GetRetryAfterMs()) * time.Millisecond,
 		kind:       cmp.Or(subkinds[info.GetSubcode()], kinds[info.GetCode()]),
-		subcode:    subcode.Of(info),
-		job:        subcode.JobOf(info),
+		subcode:    info.GetSubcode(),
+		job:        info.GetJob(),
 	}
 }
 

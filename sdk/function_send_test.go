@@ -8,7 +8,7 @@ import (
 )
 
 func TestSend_WaitsAtAFullBufferHoweverItIsWorded(t *testing.T) {
-	const older = "job J1 has 1000 buffered signals, the maximum: send more when it has consumed some"
+	const wording = "job J1 has 1000 buffered signals, the maximum: send more when it has consumed some"
 	for _, c := range []struct {
 		info  *apiv1.ErrorInfo
 		waits bool
@@ -16,8 +16,7 @@ func TestSend_WaitsAtAFullBufferHoweverItIsWorded(t *testing.T) {
 	}{
 		{info: &apiv1.ErrorInfo{Subcode: subcode.InboxFull, Job: "J1", Message: "reworded"}, waits: true, inbox: "J1"},
 		{info: &apiv1.ErrorInfo{Subcode: subcode.SubjectFull, Message: "reworded"}, waits: true},
-		{info: &apiv1.ErrorInfo{Message: older}, waits: true, inbox: "J1"},
-		{info: &apiv1.ErrorInfo{Subcode: subcode.Other, Message: older}},
+		{info: &apiv1.ErrorInfo{Subcode: subcode.Other, Message: wording}},
 	} {
 		c.info.Code = "TOO_LARGE"
 		if limit := limitOf(apiError(c.info), 0); (limit != nil) != c.waits || (c.waits && limit.inbox != c.inbox) {
@@ -40,7 +39,6 @@ func TestSend_RecognizesItsOwnSubmissionHoweverItIsWorded(t *testing.T) {
 		{info: &apiv1.ErrorInfo{Subcode: subcode.KeyReused, Job: "J1"}, jobKey: key, want: true},
 		{info: &apiv1.ErrorInfo{Subcode: subcode.KeyReused, Job: own}, jobKey: "order-1", want: true},
 		{info: &apiv1.ErrorInfo{Subcode: subcode.KeyReused, Job: "J1"}, jobKey: "order-1"},
-		{info: &apiv1.ErrorInfo{Message: "job " + own + " already exists with another workflow or input"}, want: true},
 	} {
 		c.info.Code = "CONFLICT"
 		if got := conflictsWithItself(apiError(c.info), sender, key, c.jobKey); got != c.want {

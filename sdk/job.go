@@ -191,9 +191,6 @@ func (w *watch) stream(ctx context.Context, api apiv1connect.FanfoldClient) erro
 	defer stream.Close()
 	for stream.Receive() {
 		m := stream.Msg()
-		if err := w.addView(ctx, api, m); err != nil {
-			return err
-		}
 		w.pause.reset()
 		if m.Job == nil {
 			continue // a keep-alive message
@@ -206,21 +203,6 @@ func (w *watch) stream(ctx context.Context, api apiv1connect.FanfoldClient) erro
 		return errStreamEnded
 	}
 	return stream.Err()
-}
-
-// addView reads the requested view if the node has sent a status instead, as those before 0.6 do.
-func (w *watch) addView(ctx context.Context, api apiv1connect.FanfoldClient, m *apiv1.WatchJobResponse) error {
-	if w.request.View == "" || m.Job == nil || m.View != nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, readCall.timeout)
-	defer cancel()
-	q := &apiv1.ListShownRequest{Id: w.request.Id, Namespace: w.request.Namespace, Name: w.request.View}
-	res, err := api.ListShown(ctx, q)
-	if err == nil {
-		m.View = res
-	}
-	return err
 }
 
 func (c *Client) readAll(ctx context.Context, what *apiv1.ReadValueRequest) ([]byte, error) {

@@ -112,9 +112,6 @@ func (c *Client) RetryFrom(ctx context.Context, id, entry string) error {
 	if answer.GetNote() != "" {
 		c.log.Warn(answer.Note, "job", id)
 	}
-	if answer != nil && entry != "" && answer.FromEntry == 0 {
-		return fmt.Errorf("sdk: retry job %s: %w: the leader runs an older version, and has made a plain retry", id, ErrConflict)
-	}
 	return err
 }
 

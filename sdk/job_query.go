@@ -4,14 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"log/slog"
 	"maps"
 	"time"
-
-	"connectrpc.com/connect"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -129,10 +126,6 @@ func (c *Client) knownJobs(ctx context.Context, q *apiv1.KnownJobsRequest) (know
 		}
 		return err
 	})
-	// a newer node returns ErrConflict if its leader is older
-	if connect.CodeOf(err) == connect.CodeUnimplemented || errors.Is(err, ErrConflict) {
-		err = fmt.Errorf("%w: %w", errors.ErrUnsupported, err)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("sdk: known jobs: %w", err)
 	}
@@ -407,8 +400,7 @@ func (w *View[T]) Follow(ctx context.Context, c *Client, id string) iter.Seq2[Se
 // shared stream may be behind what its caller has already seen.
 func (c *Client) followView(ctx context.Context, key follow.Key) iter.Seq2[follow.Update, error] {
 	source := func(ctx context.Context, put func(follow.Update)) error {
-		// EveryChange is for nodes before 0.6, which do not know View.
-		q := &apiv1.WatchJobRequest{Id: key.Job, Namespace: c.cfg.Namespace, View: key.View, EveryChange: true}
+		q := &apiv1.WatchJobRequest{Id: key.Job, Namespace: c.cfg.Namespace, View: key.View}
 		w := watch{client: c, request: q, yield: func(m *apiv1.WatchJobResponse) bool {
 			put(follow.UpdateOf(m.View))
 			return true

@@ -135,9 +135,6 @@ func (c *Client) callRequest(ctx context.Context, name string, to Callee, typ, i
 	if err != nil {
 		return wrong(err)
 	}
-	if id == "" {
-		return wrong(fmt.Errorf("%w: the leader runs an older version, and has sent it as a plain signal: upgrade the nodes", ErrNoReply))
-	}
 	if doc, err = c.awaitReply(ctx, id); err != nil {
 		return wrong(err)
 	}

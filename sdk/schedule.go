@@ -163,7 +163,7 @@ func (c *Client) setScheduledJob(ctx context.Context, m *apiv1.Schedule, job Raw
 	if p.job.Input.GetBlob() != nil { // the codec has made it too large
 		return large
 	}
-	m.Graph, m.TypedGraph = p.job.Graph, p.job.TypedGraph
+	m.Graph = p.job.Graph
 	m.Input = p.job.Input
 	m.RetainMs = p.job.RetainMs
 	m.Options = p.job.Options

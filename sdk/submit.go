@@ -169,10 +169,10 @@ func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOpt
 	if c.advisor != nil {
 		c.advisor.Prepared(job.Graph, &s.job)
 	}
-	s.job.Graph, s.job.TypedGraph = splitGraph(job.Graph)
+	s.job.Graph = job.Graph
 	s.job.Input = input
 	s.job.Namespace = c.cfg.Namespace
-	s.sent.job, s.sent.size = &s.job, len(s.job.Graph)+len(s.job.TypedGraph)+len(input.Inline)+64
+	s.sent.job, s.sent.size = &s.job, len(s.job.Graph)+len(input.Inline)+64
 	return &s.sent, nil
 }
 

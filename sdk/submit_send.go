@@ -11,7 +11,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/fanfold/fanfold/sdk/api/newer"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
@@ -22,11 +21,8 @@ import (
 func (s *submitter) send(ctx context.Context, batch []*submission, o *callState, onRetry func()) {
 	left := batch
 	opts := callOptions{timeout: conn.TryTimeout, mutates: true, state: o}
-	err := s.client.retry(ctx, opts, func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
-		if left, err = dropUnsupported(ctx, api, o.remaining(left)); err != nil {
-			onRetry()
-			return err
-		}
+	err := s.client.retry(ctx, opts, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		left = o.remaining(left)
 		if len(left) == 0 {
 			return nil
 		}
@@ -38,7 +34,6 @@ func (s *submitter) send(ctx context.Context, batch []*submission, o *callState,
 		if len(res.Results) != len(left) {
 			return &APIError{Code: "INTERNAL", Message: fmt.Sprintf("submitted %d jobs but received %d results", len(left), len(res.Results))}
 		}
-		newer.Explain(ctx, api, res.Results)
 		if o.isUnknown() {
 			s.client.warnOfLateJobs(left, res.Results)
 		}
@@ -50,23 +45,6 @@ func (s *submitter) send(ctx context.Context, batch []*submission, o *callState,
 	for _, p := range left {
 		p.finish(nil, err)
 	}
-}
-
-// dropUnsupported fails the jobs that an older node would misinterpret, and returns the others,
-// which may belong to other callers.
-func dropUnsupported(ctx context.Context, api apiv1connect.FanfoldClient, all []*submission) (left []*submission, err error) {
-	left = all[:0]
-	for i, p := range all {
-		switch err := newer.CheckJob(ctx, api, p.job); {
-		case err == nil:
-			left = append(left, p)
-		case connect.CodeOf(err) == connect.CodeFailedPrecondition:
-			p.finish(nil, wireError(err))
-		default:
-			return append(left, all[i:]...), err
-		}
-	}
-	return left, nil
 }
 
 // call sends one request, normally on a pooled stream. It uses a unary call if the node may reject

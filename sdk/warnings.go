@@ -273,7 +273,7 @@ func (c *Client) whyStuck(id string) (reason stuckReason, waiters int, err error
 				if isStoreProblem(r.GetText()) {
 					return stuckReason{text: r.GetText()}, waiters, nil
 				}
-				if subcode.OfReason(r) == subcode.AttemptFailed {
+				if r.GetSubcode() == subcode.AttemptFailed {
 					reason = stuckReason{text: r.GetText(), failure: true, quiet: !mayRunMapReduce(e.GetStep())}
 				}
 			case "WAITING", "AWAITING":

@@ -160,7 +160,7 @@ func (c *Client) setJobSource(ctx context.Context, s WebhookSource, graph []byte
 	if err != nil {
 		return fmt.Errorf("sdk: webhook source %s: %w", s.Name, err)
 	}
-	what.Graph, what.TypedGraph = splitGraph(graph)
+	what.Graph = graph
 	what.Options = o.job.Options
 	what.RetainMs = o.job.RetainMs
 	return c.setSource(ctx, s, what)

@@ -347,8 +347,8 @@ func anyCase(pointer string) *dag.As {
 	return t
 }
 
-// splitGraph returns the two forms in which a graph is sent. A cluster below version 6 uses plain
-// and ignores typed, so the client need not know the version. typed is nil if there is only one
+// splitGraph returns the two forms in which a plan holds its graph. A plan is a stored result, and
+// journals have its checksum, so its encoding must not change. typed is nil if there is only one
 // form.
 func splitGraph(graph []byte) (plain, typed []byte) {
 	if !bytes.Contains(graph, []byte(`as":`)) {

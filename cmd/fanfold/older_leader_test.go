@@ -54,12 +54,11 @@ func TestUpgrade_CommandsNoticeAnOlderLeader(t *testing.T) {
 		output           string
 		retried          bool
 	}{
-		{command: finish, leader: 7, follower: 8, code: 6, output: "the leader runs an older version"},
-		{command: finish, leader: 7, follower: 7, output: "the cluster is at version 7"},
-		{command: finish, leader: 7, follower: 7, output: "no node runs this release"},
-		{command: resend, leader: 7, follower: 7, code: 6, output: "needs cluster version 8"},
-		{command: resend, leader: 8, follower: 8, output: "is RUNNING", retried: true},
-		{command: "cluster status", leader: 7, follower: 8, output: "an older binary runs on n1"},
+		{command: finish, leader: 11, follower: 12, code: 6, output: "the leader runs an older version"},
+		{command: finish, leader: 11, follower: 11, output: "the cluster is at version 11"},
+		{command: resend, leader: 10, follower: 10, code: 6, output: "n1 runs a release before 0.9"},
+		{command: resend, leader: 11, follower: 11, output: "is RUNNING", retried: true},
+		{command: "cluster status", leader: 10, follower: 11, output: "an older binary runs on n1"},
 	} {
 		leader := &versionedLeader{version: test.leader, followerVersion: test.follower}
 		_, handler := apiv1connect.NewFanfoldHandler(leader)

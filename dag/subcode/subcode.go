@@ -5,10 +5,8 @@
 // because the state machine, the server and the SDK all import it.
 package subcode
 
-import "cmp"
-
-// Other is the subcode of a case that has none of its own. It differs from "", which means that the
-// node is too old to say.
+// Other is the subcode of a case that has none of its own. Nodes never send "", for which clients
+// of release 0.9 would guess the subcode from the message.
 const Other = "OTHER"
 
 // The subcodes of rejections, by code.
@@ -22,12 +20,12 @@ const (
 	PageSize      = "PAGE_SIZE"      // the page size exceeds the maximum
 	StartDeadline = "START_DEADLINE" // the job cannot start before its deadline
 
-	// CONFLICT: a submission differs from the earlier one that created the job in [JobOf].
+	// CONFLICT: a submission differs from the earlier one that created the job in ErrorInfo.job.
 	IDReused  = "ID_REUSED"
 	KeyReused = "KEY_REUSED"
 
 	// TOO_LARGE: a signal can be sent once others have been consumed.
-	InboxFull   = "INBOX_FULL" // of the job in [JobOf]
+	InboxFull   = "INBOX_FULL" // of the job in ErrorInfo.job
 	SubjectFull = "SUBJECT_FULL"
 
 	// TOO_LARGE: the output streams of a job have reached their limit.
@@ -38,6 +36,9 @@ const (
 
 	// CANCELED: the job was revoked as in Celery, so its running tasks are meant to finish.
 	LetFinish = "LET_FINISH"
+
+	// NO_LEADER: the cluster's version is too old for its nodes, until an operator raises it.
+	UpgradeUnfinished = "UPGRADE_UNFINISHED"
 
 	// OVERLOADED
 	DiskFull = "DISK_FULL"
@@ -50,36 +51,3 @@ const (
 // AttemptFailed is the subcode of the reason RETRY after a failure, rather than after a snooze, a
 // release or the loss of a worker.
 const AttemptFailed = "ATTEMPT_FAILED"
-
-// Rejection is the API's ErrorInfo.
-type Rejection interface {
-	GetCode() string
-	GetSubcode() string
-	GetMessage() string
-	GetJob() string
-}
-
-// Of returns the subcode of a rejection by a node of any release.
-func Of(r Rejection) string {
-	subcode, _ := resolve(r.GetCode(), r.GetSubcode(), r.GetMessage())
-	return subcode
-}
-
-// JobOf returns the ID of the job that a rejection's subcode refers to, or "".
-func JobOf(r Rejection) string {
-	_, quoted := resolve(r.GetCode(), r.GetSubcode(), r.GetMessage())
-	return cmp.Or(r.GetJob(), quoted)
-}
-
-// Reason is the API's Reason, a part of an explanation.
-type Reason interface {
-	GetCode() string
-	GetSubcode() string
-	GetText() string
-}
-
-// OfReason returns the subcode of a reason from a node of any release.
-func OfReason(r Reason) string {
-	subcode, _ := resolve(r.GetCode(), r.GetSubcode(), r.GetText())
-	return subcode
-}

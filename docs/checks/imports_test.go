@@ -33,9 +33,9 @@ const layers = `
 	sdk/api/v1, sdk/internal/timeout    <  sdk/api/wire
 	sdk/api/mapreduce                   <  cluster
 	sdk/api/mapreduce                   <  sdk
-	sdk/api/v1/apiv1connect             <  sdk/api/newer
-	sdk/api/newer                       <  cluster
-	sdk/api/newer                       <  sdk
+	sdk/api/v1/apiv1connect             <  sdk/api/versioncheck
+	sdk/api/versioncheck                <  cluster
+	sdk/api/versioncheck                <  sdk
 	engine, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire  <  cluster
 	dag, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire     <  sdk
 	sdk, cluster, sdk/sdktest/pipenet   <  sdk/sdktest

@@ -20,7 +20,7 @@ var releasedPaths = map[string]string{
 	"deploy/kubernetes.md":                   "the Kubernetes manifests",
 	"errors.md":                              "the systemd unit and the Python SDK",
 	"examples/order":                         "fanfold dev",
-	"formats.md":                             "go doc ./sdk/api/newer",
+	"formats.md":                             "go doc ./sdk/api/versioncheck",
 	"guides/embedding.md":                    "the errors of an embedded node",
 	"guides/functions.md":                    "go doc ./sdk/durable",
 	"guides/parquet.md":                      "go doc ./sdk/data/parquet",

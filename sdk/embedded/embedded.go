@@ -55,7 +55,8 @@ type Config struct {
 	// WebhookAllow lists the private networks to which webhooks may be delivered. Default: none.
 	WebhookAllow []netip.Prefix
 	// FinishUpgrade enables this release's features in a directory that an older one has created.
-	// That release can then no longer open it.
+	// That release can then no longer open it. Without it, Open fails for a directory that was
+	// never upgraded to release 0.9.
 	FinishUpgrade bool
 }
 

@@ -78,12 +78,18 @@ func (n *Node) takeOver(dir string, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	if version := n.node.Machine().Version(); version < fsm.Version {
-		if !cfg.FinishUpgrade {
-			cfg.Logger.Warn("this release's new features are off: set embedded.Config.FinishUpgrade once you need no rollback", "version", version)
-		} else if _, err := n.node.FinishUpgrade(n.life, leader); err != nil {
+	switch version := n.node.Machine().Version(); {
+	case version < fsm.Version && cfg.FinishUpgrade:
+		if _, err := n.node.FinishUpgrade(n.life, leader); err != nil {
 			return err
 		}
+	case version < engine.MinVersion:
+		return fmt.Errorf("%s is at cluster version %d, and this release runs no jobs below version %d: "+
+			"copy the directory as a backup, read docs/upgrade.md, and set embedded.Config.FinishUpgrade, "+
+			"after which the old release cannot open it", dir, version, engine.MinVersion)
+	case version < fsm.Version:
+		cfg.Logger.Warn("this release's new features are off: "+
+			"set embedded.Config.FinishUpgrade once you need no rollback", "version", version)
 	}
 	// The directory's lock proves that the workers of that process are gone. Others may be alive.
 	view := n.node.Machine().View()

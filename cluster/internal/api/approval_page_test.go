@@ -78,17 +78,9 @@ func (w *serverWorld) result(job string) string {
 	return string(got.Msg().GetData())
 }
 
-func upgraded(t *testing.T) *serverWorld {
-	w := newServerWorld(t)
-	if _, err := w.client.FinishUpgrade(t.Context(), &apiv1.FinishUpgradeRequest{}); err != nil {
-		t.Fatal(err)
-	}
-	return w
-}
-
 // An approval link works on the leader and on a follower, with and without tokens.
 func TestAnswer_ByALink(t *testing.T) {
-	w := upgraded(t)
+	w := newServerWorld(t)
 	for _, address := range []string{w.follower.url, w.leader.url, "", w.follower.url, w.leader.url} {
 		if address == "" {
 			w.tokens("root", fsm.RoleAdmin, nil, nil)
@@ -124,7 +116,7 @@ func TestAnswer_ByALink(t *testing.T) {
 }
 
 func TestAnswer_WhereThereIsNothingToAnswer(t *testing.T) {
-	w := upgraded(t)
+	w := newServerWorld(t)
 	_, path := w.asking("")
 	for _, wrong := range []string{path + "x", path[:len(path)-27], "/answer/x", "/answer/" + ulid.Make().String() + ".x"} {
 		for _, method := range []string{http.MethodGet, http.MethodPost} {

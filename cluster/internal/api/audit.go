@@ -22,7 +22,7 @@ import (
 )
 
 var _ = declare("ListAudit", policy{
-	roles: authz.Operate, scope: authz.Namespace, target: auditTarget, queues: readOnly,
+	roles: authz.Operate, scope: authz.Namespace, target: auditTarget, queues: readOnly, beforeUpgrade: true,
 })
 
 func (s *server) ListAudit(ctx context.Context, req *apiv1.ListAuditRequest) (*apiv1.ListAuditResponse, error) {

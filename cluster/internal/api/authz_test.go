@@ -211,9 +211,6 @@ func proxied(t *testing.T, texts ...string) *sso.Config {
 // the leader and on a follower, with and without tokens.
 func TestPeople_AProxySignsThemIn(t *testing.T) {
 	w := newServerWorld(t)
-	if _, err := w.client.FinishUpgrade(t.Context(), &apiv1.FinishUpgradeRequest{}); err != nil {
-		t.Fatal(err)
-	}
 	try := func() {
 		t.Helper()
 		for _, node := range []*testHost{w.leader, w.follower} {
@@ -260,7 +257,7 @@ func TestPeople_AProxySignsThemIn(t *testing.T) {
 
 // A signal's sender is the user who has signed in, whatever the request claims.
 func TestPeople_ASignalIsByWhoHasSignedIn(t *testing.T) {
-	w := upgraded(t)
+	w := newServerWorld(t)
 	for _, node := range []*testHost{w.leader, w.follower} {
 		job, _ := w.asking("")
 		approve := func(api apiv1connect.FanfoldHandler) http.Handler {

@@ -92,7 +92,7 @@ func (b *backups) catchUp(ctx context.Context) error {
 	if eng, leading := b.s.host.Leading(); leading {
 		return eng.VerifyLeader(ctx)
 	}
-	verified := withHeader(ctx, verifyLeaderHeader, "1")
+	verified := withHeader(ctx, VerifyLeaderHeader, "1")
 	leader, err := forward(verified, b.s, &apiv1.ClusterStatusRequest{}, apiv1connect.FanfoldClient.ClusterStatus)
 	if err != nil {
 		return err

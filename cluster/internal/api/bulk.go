@@ -45,10 +45,6 @@ func stoppedQueues(e *affectedQueues, msg proto.Message) {
 	}
 }
 
-func (s *server) requireBulk() error {
-	return s.requireVersion(fsm.VersionBulk, "a bulk operation"+needsUpgrade)
-}
-
 func (s *server) StartBulk(ctx context.Context, req *apiv1.StartBulkRequest) (*apiv1.StartBulkResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.StartBulk, s.startBulk)
 }
@@ -56,19 +52,6 @@ func (s *server) StartBulk(ctx context.Context, req *apiv1.StartBulkRequest) (*a
 func (s *server) startBulk(
 	ctx context.Context, eng *engine.Engine, q *apiv1.StartBulkRequest,
 ) (*apiv1.StartBulkResponse, error) {
-	if err := s.requireBulk(); err != nil {
-		return nil, err
-	}
-	if q.GetOperation().GetFilter().GetWaiting() { // an older leader could not continue the operation
-		if err := s.requireVersion(fsm.VersionOperations, "selecting jobs by where they wait"+needsUpgrade); err != nil {
-			return nil, err
-		}
-	}
-	if len(q.GetOperation().GetFilter().GetWhereInput()) > 0 { // likewise
-		if err := s.requireVersion(fsm.VersionInputFilter, "selecting jobs by their input"+needsUpgrade); err != nil {
-			return nil, err
-		}
-	}
 	if len(q.GetReason()) > convert.ReasonMax {
 		return nil, convert.TooLarge("the reason is %d bytes; the maximum is %d", len(q.GetReason()), convert.ReasonMax)
 	}
@@ -99,7 +82,7 @@ func (s *server) PreviewBulk(ctx context.Context, req *apiv1.PreviewBulkRequest)
 func (s *server) previewBulk(v *fsm.View, q *apiv1.PreviewBulkRequest) (*apiv1.PreviewBulkResponse, error) {
 	ns, err := convert.ParseNamespace(q.GetNamespace())
 	if err == nil && len(q.GetJobs()) == 0 { // the calls for single jobs need no upgrade
-		err = s.requireBulk()
+		err = s.requireVersion(fsm.VersionBulk, "a bulk operation")
 	}
 	if err != nil {
 		return nil, err

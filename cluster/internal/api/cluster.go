@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
@@ -21,9 +22,8 @@ var _ = declare("ClusterStatus", policy{
 	roles: authz.Read | authz.Work | authz.Join, scope: authz.Unscoped, status: true,
 })
 
-// verifyLeaderHeader makes ClusterStatus fail unless a quorum confirms that the node leads. Nodes
-// before release 0.5 ignore it.
-const verifyLeaderHeader = "Fanfold-Verify-Leader"
+// VerifyLeaderHeader makes ClusterStatus fail unless a quorum confirms that the node leads.
+const VerifyLeaderHeader = "Fanfold-Verify-Leader"
 
 // ClusterStatus returns this node's view of the cluster. It works without a leader.
 func (s *server) ClusterStatus(
@@ -39,7 +39,7 @@ func (s *server) ClusterStatus(
 	if a.StatusOnly() && (!req.GetBrief() || req.GetWithInternalErrors()) {
 		return nil, s.fail(authz.ErrMissedTokens)
 	}
-	if requestHeader(ctx).Get(verifyLeaderHeader) != "" {
+	if requestHeader(ctx).Get(VerifyLeaderHeader) != "" {
 		eng, err := s.leaderEngine()
 		if err == nil {
 			err = eng.VerifyLeader(ctx)
@@ -69,6 +69,7 @@ func (s *server) ClusterStatus(
 		}
 	}
 	setResponseHeader(ctx, tokenprobe.ChecksHeader, "1")
+	setResponseHeader(ctx, MinVersionHeader, strconv.Itoa(int(st.MinVersion)))
 	return res, nil
 }
 
@@ -137,7 +138,7 @@ func membershipError(err error) error {
 	return convert.Refuse(fsm.CodeInvalid, err.Error())
 }
 
-var _ = declare("AddNode", policy{roles: authz.Join, scope: authz.Cluster, audit: true})
+var _ = declare("AddNode", policy{roles: authz.Join, scope: authz.Cluster, audit: true, beforeUpgrade: true})
 
 func (s *server) AddNode(ctx context.Context, req *apiv1.AddNodeRequest) (*apiv1.AddNodeResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.AddNode,
@@ -161,7 +162,7 @@ func (s *server) AddNode(ctx context.Context, req *apiv1.AddNodeRequest) (*apiv1
 		})
 }
 
-var _ = declare("RemoveNode", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
+var _ = declare("RemoveNode", policy{roles: authz.Admin, scope: authz.Cluster, audit: true, beforeUpgrade: true})
 
 func (s *server) RemoveNode(ctx context.Context, req *apiv1.RemoveNodeRequest) (*apiv1.RemoveNodeResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RemoveNode,
@@ -176,7 +177,9 @@ func (s *server) RemoveNode(ctx context.Context, req *apiv1.RemoveNodeRequest) (
 		})
 }
 
-var _ = declare("TransferLeadership", policy{roles: authz.Operate, scope: authz.Cluster, audit: true})
+var _ = declare("TransferLeadership", policy{
+	roles: authz.Operate, scope: authz.Cluster, audit: true, beforeUpgrade: true,
+})
 
 func (s *server) TransferLeadership(
 	ctx context.Context, req *apiv1.TransferLeadershipRequest,
@@ -190,7 +193,7 @@ func (s *server) TransferLeadership(
 		})
 }
 
-var _ = declare("FinishUpgrade", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
+var _ = declare("FinishUpgrade", policy{roles: authz.Admin, scope: authz.Cluster, audit: true, beforeUpgrade: true})
 
 func (s *server) FinishUpgrade(
 	ctx context.Context, req *apiv1.FinishUpgradeRequest,
@@ -206,7 +209,7 @@ func (s *server) FinishUpgrade(
 		})
 }
 
-var _ = declare("HashState", policy{roles: authz.Operate, scope: authz.Cluster})
+var _ = declare("HashState", policy{roles: authz.Operate, scope: authz.Cluster, beforeUpgrade: true})
 
 // HashState makes all replicas hash their state at one index, and returns the leader's hash.
 func (s *server) HashState(ctx context.Context, req *apiv1.HashStateRequest) (*apiv1.HashStateResponse, error) {

@@ -156,15 +156,12 @@ func TestUniqueOf_DerivedKeys(t *testing.T) {
 		"an uploaded input":          {&apiv1.Unique{ByValue: "v"}, blob, "ab", "v"},
 		"a given key":                {&apiv1.Unique{Key: "k", ByValue: "v"}, inline, "k", ""},
 	} {
-		got, err := convert.ParseUnique(c.u, c.input, fsm.VersionByValue)
+		got, err := convert.ParseUnique(c.u, c.input)
 		if err != nil || got.Key != c.key || got.ByValue != c.value {
 			t.Errorf("%s: %v, %v", name, got, err)
 		}
-		if got, err = convert.ParseUnique(c.u, c.input, fsm.VersionByValue-1); err != nil || got.Key != c.key || got.ByValue != "" {
-			t.Errorf("%s, at version 1: %v, %v", name, got, err)
-		}
 	}
-	if _, err := convert.ParseUnique(&apiv1.Unique{ByValue: strings.Repeat("x", convert.NameMax+1)}, inline, fsm.VersionByValue); err == nil {
+	if _, err := convert.ParseUnique(&apiv1.Unique{ByValue: strings.Repeat("x", convert.NameMax+1)}, inline); err == nil {
 		t.Error("a key of any length is taken")
 	}
 }

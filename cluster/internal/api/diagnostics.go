@@ -17,6 +17,7 @@ import (
 	"connectrpc.com/grpcreflect"
 
 	"github.com/fanfold/fanfold/cluster/internal/reqlimit"
+	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -37,12 +38,25 @@ func (s *server) readyz(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (s *server) unready() (why string) {
-	if _, leading := s.host.Leading(); !leading {
+	eng, leading := s.host.Leading()
+	if !leading {
 		if _, known := s.host.LeaderAPI(); !known {
 			return cmp.Or(s.host.Status().Blocked, "no leader known")
 		}
 	}
-	return s.host.Unready()
+	if why := s.host.Unready(); why != "" {
+		return why
+	}
+	// An unfinished upgrade is no reason of Host.Unready, which would also reject backups.
+	if leading {
+		if err := eng.CheckUpgraded(); err != nil {
+			return s.classify(err).GetMessage()
+		}
+	} else if version := s.host.Machine().Version(); version < engine.MinVersion { // it may only be behind
+		return fmt.Sprintf("this node is at cluster version %d, and needs version %d: see `fanfold cluster status`",
+			version, engine.MinVersion)
+	}
+	return ""
 }
 
 // addGRPCServices adds the standard health and reflection services.

@@ -61,8 +61,8 @@ const maxErrorMessage = 32 << 10
 // go only to the node's log.
 func (s *server) errorInfo(err error) *apiv1.ErrorInfo { return withSubcode(s.classify(err)) }
 
-// withSubcode fills in the default subcode. Without one, clients would take this node for an older
-// one, and decide by the message.
+// withSubcode fills in the default subcode. Without one, clients of release 0.9 would take this
+// node for an older one, and decide by the message.
 func withSubcode(info *apiv1.ErrorInfo) *apiv1.ErrorInfo {
 	info.Subcode = cmp.Or(info.Subcode, subcode.Other)
 	return info

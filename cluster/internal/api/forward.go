@@ -16,9 +16,9 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/sdk/api/newer"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/versioncheck"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
@@ -38,6 +38,11 @@ func onLeader[Q, R any](ctx context.Context, s *server, req *Q, there method[Q, 
 	}
 	if err := s.checkFields(ctx, msg, leading); err != nil {
 		return nil, err
+	}
+	if leading {
+		if err := checkUpgraded(eng, msg); err != nil {
+			return nil, s.fail(err)
+		}
 	}
 	end, err := s.beginPoll(ctx, req)
 	if err != nil {
@@ -67,7 +72,7 @@ func onLeader[Q, R any](ctx context.Context, s *server, req *Q, there method[Q, 
 func serveRead[Q any, R any](ctx context.Context, s *server, req *Q, stale bool, there method[Q, R],
 	read func(*fsm.View, *Q) (*R, error)) (*R, error) {
 	msg := any(req).(proto.Message)
-	if stale || s.earlyField(msg, newer.ServeLocally) != nil {
+	if stale || s.earlyField(msg, versioncheck.ServeLocally) != nil {
 		if err := s.authorize(ctx, msg); err != nil {
 			return nil, s.fail(err)
 		}
@@ -106,16 +111,6 @@ func (s *server) leaderEngine() (*engine.Engine, error) {
 		return eng, nil
 	}
 	return nil, engine.ErrNotLeader
-}
-
-// requireVersion rejects a call with message until the cluster has been upgraded to version. The
-// engine checks the kinds of commands, and checkFields the fields of requests. This is for the rest,
-// such as a new call that sets a new field of an old command.
-func (s *server) requireVersion(version uint32, message string) error {
-	if s.host.Machine().Version() < version {
-		return convert.Refuse(fsm.CodeConflict, message)
-	}
-	return nil
 }
 
 func isStale(c apiv1.Consistency) bool {
@@ -175,10 +170,10 @@ func forward[Q, R any](ctx context.Context, s *server, req *Q, there method[Q, R
 	call, cancel := s.untilDeposed(ctx, leader)
 	defer cancel()
 	call, out := connect.NewClientContext(call)
-	if err := s.markForwarded(ctx, out.RequestHeader(), leader); err != nil {
+	if err := s.markForwarded(ctx, out.RequestHeader()); err != nil {
 		return nil, s.fail(err)
 	}
-	for _, name := range []string{wire.NamespaceHeader, verifyLeaderHeader} {
+	for _, name := range []string{wire.NamespaceHeader, VerifyLeaderHeader} {
 		if value := requestHeader(ctx).Get(name); value != "" {
 			out.RequestHeader().Set(name, value)
 		}
@@ -190,9 +185,9 @@ func forward[Q, R any](ctx context.Context, s *server, req *Q, there method[Q, R
 	return res, nil
 }
 
-// markForwarded prepares the headers of a request that is forwarded or relayed to an address for the
-// caller in ctx, or says why it must not be sent.
-func (s *server) markForwarded(ctx context.Context, h http.Header, to string) error {
+// markForwarded prepares the headers of a request that is forwarded or relayed for the caller in
+// ctx, or says why it must not be sent.
+func (s *server) markForwarded(ctx context.Context, h http.Header) error {
 	a, denied := s.auth.Caller(ctx)
 	if denied != nil {
 		return denied
@@ -200,15 +195,8 @@ func (s *server) markForwarded(ctx context.Context, h http.Header, to string) er
 	if a.StatusOnly() {
 		return authz.ErrMissedTokens
 	}
-	vouched := s.auth.MarkForwarded(a, h)
-	if vouched || s.cfg.IgnoreTokens || s.cfg.MayForwardUnchecked(ctx, to) {
-		return nil
-	}
-	return &fsm.Refusal{
-		Code: convert.CodeNoLeader, RetryAfterMS: noLeaderRetryMS,
-		Message: "the node at " + to + " is unreachable, or has tokens that this node has not received yet: " +
-			"try again, or use another node",
-	}
+	s.auth.MarkForwarded(a, h)
+	return nil
 }
 
 // forwardFailed converts the error of a forwarded call. The leader's own errors pass unchanged. A

@@ -123,21 +123,6 @@ func TestForward_ALeaderOfBeforeIsSaidToBeOne(t *testing.T) {
 	}
 }
 
-// An older leader would ignore the field, and report success without sending the messages.
-func TestForward_AFollowerRejectsResendBeforeTheUpgrade(t *testing.T) {
-	w := newServerWorld(t)
-	retry := &apiv1.RetryJobRequest{Id: w.submit(w.client, `1`), From: "price", Resend: true}
-	leader := w.followStandIn()
-	leader.version.Store(fsm.VersionMessages - 1)
-	_, err := w.other.RetryJob(t.Context(), retry)
-	if info := wantCode(t, err, "CONFLICT"); !strings.Contains(info.GetMessage(), "sending changed messages") {
-		t.Error(info.GetMessage())
-	}
-	if leader.reached.Load() {
-		t.Error("the retry reached the leader")
-	}
-}
-
 func TestForward_AConnectionThatBreaksLeavesTheOutcomeUnknown(t *testing.T) {
 	w := newServerWorld(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")

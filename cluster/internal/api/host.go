@@ -67,6 +67,7 @@ type Status struct {
 
 	ClusterVersion uint32   // the version that determines the effect of log entries
 	NewestVersion  uint32   // the newest cluster version that this binary supports
+	MinVersion     uint32   // the oldest at which it runs jobs
 	MembersIndex   uint64   // the log index of the membership in Nodes; 0 while a change is uncommitted
 	Process        string   // a random ID, new at each start
 	Advertised     string   // this node's Raft ServerAddress

@@ -363,7 +363,7 @@ func githubSum(secret, body string) string {
 }
 
 func TestHooks_AMessageIsASignal(t *testing.T) {
-	w := upgraded(t)
+	w := newServerWorld(t)
 	job, _ := w.asking("") // waits for nothing in particular
 	if _, err := w.other.SetWebhook(t.Context(), &apiv1.SetWebhookRequest{
 		Name: &apiv1.WebhookName{Kind: &apiv1.WebhookName_Source{Source: "bank"}}, Secrets: []string{hookSecret},
@@ -412,7 +412,7 @@ func TestHooks_EventFilter(t *testing.T) {
 		{"github", "push.*", "push", `{}`, true},
 		{"github", "*", "ping", `{}`, false},
 	} {
-		if err := inbound.CheckEventFilter(c.scheme, []string{c.filter}, fsm.Version); err != nil {
+		if err := inbound.CheckEventFilter(c.scheme, []string{c.filter}); err != nil {
 			t.Error(err)
 		}
 		if got := inbound.MatchesFilter(&fsm.SourceView{Scheme: c.scheme, Events: []string{c.filter}}, c.event, []byte(c.body)); got != c.want {
@@ -421,12 +421,10 @@ func TestHooks_EventFilter(t *testing.T) {
 	}
 	for _, c := range []struct {
 		scheme, filter string
-		version        uint32
 	}{
-		{"stripe", "invoice.{paid", fsm.Version}, {"stripe", " invoice.paid", fsm.Version}, {"github", "pull_request:opened", fsm.Version},
-		{"github", "Push", fsm.Version}, {"stripe", "invoice.*", 4}, {"github", "issues.opened", 4},
+		{"stripe", "invoice.{paid"}, {"stripe", " invoice.paid"}, {"github", "pull_request:opened"}, {"github", "Push"},
 	} {
-		if inbound.CheckEventFilter(c.scheme, []string{c.filter}, c.version) == nil {
+		if inbound.CheckEventFilter(c.scheme, []string{c.filter}) == nil {
 			t.Errorf("%+v is accepted", c)
 		}
 	}

@@ -13,24 +13,6 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// needsUpgrade ends the error for a call that the cluster's version does not support yet.
-const needsUpgrade = " requires a finished cluster upgrade: run `fanfold cluster upgrade finish`"
-
-// controlledJob is jobIn followed by requireJobControl. It serves forking and pinning, which read
-// before they propose. It checks fsm.VersionManageJobs only, so a new command must not use it.
-func (s *server) controlledJob(id, namespace string) (fsm.JobID, error) {
-	job, err := s.jobIn(id, namespace)
-	if err == nil {
-		err = s.requireJobControl()
-	}
-	return job, err
-}
-
-// requireJobControl rejects a call until the cluster's version supports pausing and changing jobs.
-func (s *server) requireJobControl() error {
-	return s.requireVersion(fsm.VersionManageJobs, "pausing or changing a job"+needsUpgrade)
-}
-
 var _ = declare("CancelJob", policy{roles: authz.Submit, scope: authz.Namespace, audit: true, queues: singleJob})
 
 func (s *server) CancelJob(ctx context.Context, req *apiv1.CancelJobRequest) (*apiv1.CancelJobResponse, error) {
@@ -124,10 +106,6 @@ func (s *server) RetryNow(ctx context.Context, req *apiv1.RetryNowRequest) (*api
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.RetryNowRequest) (*apiv1.RetryNowResponse, error) {
 			id, err := s.jobIn(q.GetId(), q.GetNamespace())
 			if err != nil {
-				return nil, err
-			}
-			// The field Retries is newer than its command, so it has its own gate.
-			if err := s.requireVersion(fsm.VersionRetryNow, "ending a backoff"+needsUpgrade); err != nil {
 				return nil, err
 			}
 			c := &fsmpb.StartJob{Job: id[:], Retries: true}

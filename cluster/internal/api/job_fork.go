@@ -24,7 +24,7 @@ func (s *server) ForkJob(ctx context.Context, req *apiv1.ForkJobRequest) (*apiv1
 }
 
 func (s *server) forkJob(ctx context.Context, eng *engine.Engine, q *apiv1.ForkJobRequest) (*apiv1.ForkJobResponse, error) {
-	old, err := s.controlledJob(q.GetId(), q.GetNamespace())
+	old, err := s.jobIn(q.GetId(), q.GetNamespace())
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +133,9 @@ func (s *server) prepareRetry(id fsm.JobID, from string) (cut *fsmpb.JournalCut,
 	return cut, note, err
 }
 
-var _ = declare("PreviewRerun", policy{roles: authz.Operate, scope: authz.Namespace, queues: readOnly})
+var _ = declare("PreviewRerun", policy{
+	roles: authz.Operate, scope: authz.Namespace, queues: readOnly, beforeUpgrade: true,
+})
 
 // PreviewRerun is the dry run of RetryJob and ForkJob. It is a method of its own because an older
 // node would ignore a dry-run field and perform the retry.
@@ -172,7 +174,10 @@ func (s *server) previewRetry(v *fsm.View, q *apiv1.PreviewRerunRequest) (*apiv1
 func (s *server) previewFork(
 	ctx context.Context, eng *engine.Engine, q *apiv1.PreviewRerunRequest,
 ) (*apiv1.PreviewRerunResponse, error) {
-	id, err := s.controlledJob(q.GetId(), q.GetNamespace())
+	id, err := s.jobIn(q.GetId(), q.GetNamespace())
+	if err == nil {
+		err = s.requireVersion(fsm.VersionManageJobs, "forking a job")
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -17,11 +17,7 @@ const twoSteps = `{"v":1,"name":"order","steps":[
 type rerunWorld struct{ *serverWorld }
 
 func newRerunWorld(t *testing.T) rerunWorld {
-	w := rerunWorld{newServerWorld(t)}
-	if _, err := w.client.FinishUpgrade(t.Context(), &apiv1.FinishUpgradeRequest{}); err != nil {
-		t.Fatal(err)
-	}
-	return w
+	return rerunWorld{newServerWorld(t)}
 }
 
 func (w rerunWorld) start(options *apiv1.JobOptions) string {

@@ -37,10 +37,6 @@ func (s *server) retryJobWithInput(
 	if err != nil {
 		return nil, err
 	}
-	// The field Input is newer than its command, so it has its own gate.
-	if err := s.requireVersion(fsm.VersionRetryInput, "a retry with an input"+needsUpgrade); err != nil {
-		return nil, err
-	}
 	note := s.noteOfRepair(id, repair)
 	c := &fsmpb.RetryJob{Job: id[:], Input: repair.Input, Step: repair.Step, NoEffect: repair.NoEffect}
 	a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: c}})

@@ -95,12 +95,11 @@ func (w *workerConn) writeJournals(ctx context.Context, writes []*apiv1.JournalW
 	if eng, leading := w.s.host.Leading(); leading {
 		diskFull = eng.RefusesResult(false)
 	}
-	version := w.s.host.Machine().Version()
 	cmds, fences := make([]*fsmpb.Command, 0, len(writes)), make([]fsm.Fence, 0, len(writes))
 	var rejected engine.Acks
 	for _, write := range writes {
 		f := convert.ParseFence(write.GetFence())
-		cmd, refusal := convert.ParseJournalWrite(w.out.Session(), write, scope, version)
+		cmd, refusal := convert.ParseJournalWrite(w.out.Session(), write, scope)
 		if refusal == nil && a.Role == fsm.RoleBackup && slices.ContainsFunc(write.GetRecords(), hasGraph) {
 			refusal = convert.Refuse(fsm.CodeInvalid, "a worker with the role backup cannot make calls or register compensations")
 		}

@@ -363,9 +363,7 @@ func callCode(t *testing.T, client apiv1connect.FanfoldClient, name string, q pr
 		}
 	default:
 		call := reflect.ValueOf(client).MethodByName(name)
-		request := reflect.New(call.Type().In(1).Elem())
-		request.Elem().FieldByName("Msg").Set(reflect.ValueOf(q))
-		err, _ = call.Call([]reflect.Value{reflect.ValueOf(ctx), request})[1].Interface().(error)
+		err, _ = call.Call([]reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf(q)})[1].Interface().(error)
 	}
 	if err == nil || errors.Is(err, io.EOF) {
 		return ""

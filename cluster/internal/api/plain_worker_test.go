@@ -18,7 +18,6 @@ func (w *serverWorld) wantOutcome(id string, status int, part string) {
 
 func TestPlain_AMalformedReportFailsItsOwnAttempt(t *testing.T) {
 	w := newServerWorld(t)
-	w.upgrade()
 	session := w.poll("0").Session
 	for _, fields := range []string{
 		`"error":{"message":{"detail":"x"}}`, `"error":{"type":5}`, `"error":{"retryAfterMs":1234.5}`, `"error":{"code":"E"}`,
@@ -39,7 +38,6 @@ func TestPlain_AMalformedReportFailsItsOwnAttempt(t *testing.T) {
 
 func TestPlain_AWorkerCannotRepeatATaskForever(t *testing.T) {
 	w := newServerWorld(t)
-	w.upgrade()
 	session := w.poll("0").Session
 	id := w.plainOK("/v1/jobs", `{"task":"a","maxAttempts":1}`).ID
 	for range 15 { // releases are limited only after a day
@@ -58,7 +56,6 @@ func TestPlain_AWorkerCannotRepeatATaskForever(t *testing.T) {
 
 func TestPlain_AnAtMostOnceTaskIsMarked(t *testing.T) {
 	w := newServerWorld(t)
-	w.upgrade()
 	w.plainOK("/v1/jobs", `{"task":"a","atMostOnce":true}`)
 	w.plainOK("/v1/jobs", `{"task":"a","maxAttempts":1}`)
 	if tasks := w.poll("0").Tasks; len(tasks) != 2 || !tasks[0].AtMostOnce || tasks[1].AtMostOnce {
@@ -68,7 +65,6 @@ func TestPlain_AnAtMostOnceTaskIsMarked(t *testing.T) {
 
 func TestPlain_ATimeoutIsCanceledAndItsReleaseCounts(t *testing.T) {
 	w := newServerWorld(t)
-	w.upgrade()
 	session := w.poll("0").Session
 	id := w.plainOK("/v1/jobs", `{"task":"a","maxAttempts":1,"timeoutMs":20}`).ID
 	lease := w.poll(session).Tasks[0].Lease
@@ -83,7 +79,6 @@ func TestPlain_ATimeoutIsCanceledAndItsReleaseCounts(t *testing.T) {
 
 func TestPlain_ARepeatedFirstPollFindsItsSession(t *testing.T) {
 	w := newServerWorld(t)
-	w.upgrade()
 	w.plainOK("/v1/jobs", `{"task":"a"}`)
 	first := func(worker, key string) (res plainResponse) {
 		status, body := w.plain("POST", "/v1/worker/poll", `{"worker":"`+worker+`","tasks":["a"],"queues":{"default":1}}`, "Idempotency-Key", key)
@@ -105,7 +100,6 @@ func TestPlain_ARepeatedFirstPollFindsItsSession(t *testing.T) {
 
 func TestPlain_JobsHaveAPriorityAndProgress(t *testing.T) {
 	w := newServerWorld(t)
-	w.upgrade()
 	w.plainOK("/v1/jobs", `{"task":"a","input":9,"priority":9}`)
 	w.plainOK("/v1/jobs", `{"task":"a","input":5}`)
 	id := w.plainOK("/v1/jobs", `{"task":"a","input":0,"priority":0}`).ID
@@ -136,7 +130,6 @@ func TestPlain_JobsHaveAPriorityAndProgress(t *testing.T) {
 
 func TestPlain_ATaskThatWaitsForAPollHeedsANewLimit(t *testing.T) {
 	w := newServerWorld(t)
-	w.upgrade()
 	session := w.poll("0").Session
 	w.plainOK("/v1/jobs", `{"task":"a"}`)
 	limit := `{"limit":{"scope":"TASK","name":"a","kind":"CONCURRENCY","n":1}}`

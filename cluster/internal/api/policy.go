@@ -26,6 +26,9 @@ type policy struct {
 	// audit records the call in the audit log. Set it for changes that people make, but not for
 	// reads or for routine calls of applications.
 	audit bool
+	// beforeUpgrade serves the call below engine.MinVersion, like those that every reader may make.
+	// Set it for other reads, and for what an operator needs to finish the upgrade.
+	beforeUpgrade bool
 	// status is authz.Rule.Status.
 	status bool
 	// target finds the namespace, queues and ID that a request names. It is only needed for requests
@@ -110,7 +113,7 @@ func (s *server) authorize(ctx context.Context, msg proto.Message) error {
 	if denied != nil {
 		return denied
 	}
-	s.useTypedGraphs(msg) // the checks must see the graphs that will run
+	useTypedGraphs(msg) // the checks must see the graphs that will run
 	p := policyByRequest[msg.ProtoReflect().Descriptor().FullName()]
 	var at *authz.Target
 	if p.scope == authz.Namespace && !a.Unlimited() {

@@ -169,12 +169,10 @@ func (s *server) pinQueues(a *authz.Actor, namespace string, graph *[]byte) []st
 	if !a.ScopedToQueues() {
 		return nil
 	}
-	if s.supportsAnnounce() {
-		*graph = s.graphs.pinned(*graph, convert.NamespaceOrDefault(namespace), s.host.Machine().Declarations())
-		if s.graphs.check(*graph) == nil {
-			if v, _ := s.graphs.lookup(*graph); v.open {
-				*graph, _ = dag.ScopePlans(*graph, a.Scope.Queues) // cannot fail: the graph was just checked
-			}
+	*graph = s.graphs.pinned(*graph, convert.NamespaceOrDefault(namespace), s.host.Machine().Declarations())
+	if s.graphs.check(*graph) == nil {
+		if v, _ := s.graphs.lookup(*graph); v.open {
+			*graph, _ = dag.ScopePlans(*graph, a.Scope.Queues) // cannot fail: the graph was just checked
 		}
 	}
 	return s.graphs.queues(*graph)
@@ -183,7 +181,7 @@ func (s *server) pinQueues(a *authz.Actor, namespace string, graph *[]byte) []st
 // callScope returns the queues to which the durable functions of the caller's jobs are limited, or
 // nil. Any task can prove to be a function, so every job gets them.
 func (s *server) callScope(ctx context.Context) []string {
-	if a := authz.FromContext(ctx); a.ScopedToQueues() && s.host.Machine().Version() >= fsm.VersionFunctions {
+	if a := authz.FromContext(ctx); a.ScopedToQueues() {
 		return a.Scope.Queues
 	}
 	return nil

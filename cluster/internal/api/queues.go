@@ -209,7 +209,7 @@ var _ = declare("SetLimit", policy{roles: authz.Operate, scope: authz.Namespace,
 func (s *server) SetLimit(ctx context.Context, req *apiv1.SetLimitRequest) (*apiv1.SetLimitResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetLimit,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetLimitRequest) (*apiv1.SetLimitResponse, error) {
-			l, err := s.parseLimit(q.GetLimit())
+			l, err := convert.ParseLimit(q.GetLimit())
 			if err != nil {
 				return nil, err
 			}
@@ -223,22 +223,13 @@ var _ = declare("DeleteLimit", policy{roles: authz.Operate, scope: authz.Namespa
 func (s *server) DeleteLimit(ctx context.Context, req *apiv1.DeleteLimitRequest) (*apiv1.DeleteLimitResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteLimit,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DeleteLimitRequest) (*apiv1.DeleteLimitResponse, error) {
-			l, err := s.parseLimit(q.GetLimit())
+			l, err := convert.ParseLimit(q.GetLimit())
 			if err != nil {
 				return nil, err
 			}
 			index, err := eng.DeleteLimit(ctx, l)
 			return &apiv1.DeleteLimitResponse{Index: index}, err
 		})
-}
-
-// parseLimit converts a limit, if the cluster's version supports its kind.
-func (s *server) parseLimit(limit *apiv1.Limit) (*fsmpb.Limit, error) {
-	l, err := convert.ParseLimit(limit)
-	if l.GetKind() == fsmpb.LimitKind_LIMIT_KIND_PAUSE {
-		err = s.requireVersion(fsm.VersionPauses, "setting or lifting a pause"+needsUpgrade)
-	}
-	return l, err
 }
 
 // limitQueues counts a limit on a task as affecting every queue, because it applies in all of them.

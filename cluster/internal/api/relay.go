@@ -99,7 +99,7 @@ func (s *server) relay(ctx context.Context, w http.ResponseWriter, r *http.Reque
 			out.Header[name] = values
 		}
 	}
-	if err := s.markForwarded(ctx, out.Header, address); err != nil {
+	if err := s.markForwarded(ctx, out.Header); err != nil {
 		rejectWith(connect.NewErrorWriter(), w, r, s.errorInfo(err))
 		return
 	}
@@ -109,7 +109,7 @@ func (s *server) relay(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		return
 	}
 	defer res.Body.Close()
-	w.Header().Del(wire.KeepAliveHeader) // an older leader sends none
+	w.Header().Del(wire.KeepAliveHeader) // the leader's is copied next
 	maps.Copy(w.Header(), res.Header)
 	w.WriteHeader(res.StatusCode)
 	if err := copyFlushing(w, control, res.Body); err != nil {

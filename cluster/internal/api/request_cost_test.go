@@ -113,7 +113,7 @@ func newCostMeter(t *testing.T) costMeter {
 	if testing.Short() {
 		t.Skip("the race detector, which runs the short tests, changes what is allocated")
 	}
-	w := upgraded(t)
+	w := newServerWorld(t)
 	client := &http.Client{Transport: &http.Transport{Protocols: unencryptedHTTP2()}}
 	t.Cleanup(client.CloseIdleConnections)
 	return costMeter{w, client}

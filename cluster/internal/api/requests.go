@@ -27,11 +27,6 @@ func (s *server) proposeSignal(ctx context.Context, eng *engine.Engine, c *fsmpb
 	return a, convert.FormatRequestID(a.Request), index, err
 }
 
-func (s *server) requireRequests() error {
-	return s.requireVersion(fsm.VersionRequests,
-		"requests require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
-}
-
 var _ = declare("AwaitReply", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) AwaitReply(ctx context.Context, req *apiv1.AwaitReplyRequest) (*apiv1.AwaitReplyResponse, error) {

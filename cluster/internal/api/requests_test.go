@@ -21,12 +21,6 @@ func TestPlain_ARequestGetsItsReply(t *testing.T) {
 		}
 		return doc
 	}
-	const conflict = http.StatusConflict
-	expect(conflict, "cluster upgrade", "POST", "/v1/requests", `{"name":"add","jobKey":"j"}`)
-	expect(conflict, "cluster upgrade", "POST", "/v1/jobs", `{"task":"a","unique":{"key":"k","onConflict":"wait"}}`)
-	if _, err := w.client.FinishUpgrade(t.Context(), new(apiv1.FinishUpgradeRequest)); err != nil {
-		t.Fatal(err)
-	}
 	b := dag.NewBuilder("asked")
 	b.Output(b.Task("a", dag.Step{Task: "a", Input: b.Signal("add", dag.Step{Task: "add", Input: dag.Input()})}))
 	g, _ := b.Build()

@@ -362,7 +362,7 @@ func (s *server) scheduleOf(p *apiv1.Schedule, scope []string) (*fsmpb.SetSchedu
 		return nil, err
 	}
 	set.Graph, set.RetainMs = p.GetGraph(), p.GetRetainMs()
-	set.Options, err = convert.ParseJobOptions(p.GetOptions(), nil, s.host.Machine().Version())
+	set.Options, err = convert.ParseJobOptions(p.GetOptions(), nil)
 	set.Options = convert.WithCallScope(set.Options, scope)
 	return set, err
 }
@@ -423,9 +423,6 @@ func (s *server) zoneRules(name string) (rules []byte, release string, err error
 	}
 	if rules, release, err = s.cfg.Zones().Load(name); err != nil {
 		return nil, "", convert.Invalid("%v", err)
-	}
-	if s.host.Machine().Version() < fsm.VersionZones {
-		release = ""
 	}
 	return rules, release, nil
 }

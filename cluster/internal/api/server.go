@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math"
@@ -28,6 +29,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/tzdata"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/versioncheck"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
@@ -100,11 +102,10 @@ type Config struct {
 	// UntilFirstToken is for tests under virtual time. It is done once the node has heard of a token.
 	// Until then, streams do not poll for one. Default: they always do.
 	UntilFirstToken context.Context
-	// MayForwardUnchecked reports whether it is safe to send the node at an address a call whose caller
-	// this node could not check. It may ask that node. Default: always.
-	MayForwardUnchecked func(ctx context.Context, address string) bool
 	// BrowserHosts is cluster.Config.BrowserHosts.
 	BrowserHosts []string
+
+	fields *versioncheck.Table // versioncheck.Fields, except in tests
 }
 
 // server implements the API of one node. It has no state but caches, so it outlives terms and state
@@ -167,9 +168,7 @@ func New(h Host, cfg Config) http.Handler {
 	if cfg.TokensNoted == nil {
 		cfg.TokensNoted = func() bool { return false }
 	}
-	if cfg.MayForwardUnchecked == nil {
-		cfg.MayForwardUnchecked = func(context.Context, string) bool { return true }
-	}
+	cfg.fields = cmp.Or(cfg.fields, versioncheck.Fields)
 	s := &server{
 		host:   h,
 		cfg:    cfg,

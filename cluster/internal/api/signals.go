@@ -10,7 +10,6 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
 	"github.com/fanfold/fanfold/engine"
-	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -29,7 +28,7 @@ func (s *server) SendSignal(ctx context.Context, req *apiv1.SendSignalRequest) (
 				Namespace: namespace, Name: q.GetName(), JobKey: q.GetJobKey(), Unique: q.GetUnique(), Workflow: q.GetWorkflow(),
 				Subject: q.GetSubject(), Value: q.GetValue(), Key: q.GetKey(), By: q.GetBy(), Request: q.GetRequest(),
 			}
-			c.Sum = s.messageSum(q.GetSum())
+			c.Sum = q.GetSum()
 			fillSignalDefaults(ctx, c)
 			if q.GetId() != "" {
 				id, err := s.jobIn(q.GetId(), q.GetNamespace())
@@ -37,9 +36,6 @@ func (s *server) SendSignal(ctx context.Context, req *apiv1.SendSignalRequest) (
 					return nil, err
 				}
 				c.Job = id[:]
-			}
-			if err := s.requireSignals(); err != nil {
-				return nil, err
 			}
 			if err := s.checkSignalValues(c, c.Value); err != nil {
 				return nil, err
@@ -91,48 +87,33 @@ func fillSignalDefaults(ctx context.Context, c *fsmpb.SendSignal) {
 	}
 }
 
-// messageSum returns the checksum to propose for the message of a function.
-func (s *server) messageSum(sum uint64) uint64 {
-	if s.host.Machine().Version() < fsm.VersionMessages {
-		return 0
-	}
-	return sum
-}
-
 // signalWithStart returns the command that submits a job and sends it a signal.
 func (s *server) signalWithStart(
 	ctx context.Context, q *apiv1.JobSignal, job *fsmpb.SubmitJob, id string,
-) (*fsmpb.SendSignal, error) {
+) *fsmpb.SendSignal {
 	c := &fsmpb.SendSignal{
 		Namespace: job.Namespace, Name: q.GetName(), Value: q.GetValue(), Key: q.GetKey(), By: q.GetBy(), Start: job,
-		Request: q.GetRequest(), Sum: s.messageSum(q.GetSum()),
+		Request: q.GetRequest(), Sum: q.GetSum(),
 	}
 	fillSignalDefaults(ctx, c)
 	if c.Key == "" {
 		c.Key = "~" + id // a retried call has the same job ID, and so the same key
 	}
-	err := s.requireSignals()
-	if err == nil && c.Request {
-		err = s.requireRequests()
-	}
-	return c, err
+	return c
 }
 
 // submitWithSignal submits a job and sends it a signal in one entry.
 func (s *server) submitWithSignal(
 	ctx context.Context, eng *engine.Engine, q *apiv1.JobSignal, job *fsmpb.SubmitJob, r *apiv1.SubmitResult,
 ) {
-	c, err := s.signalWithStart(ctx, q, job, r.GetId())
-	if err == nil {
-		var a fsm.Answer
-		var request string
-		if a, request, _, err = s.proposeSignal(ctx, eng, c); err == nil {
-			r.Id, r.Existing, r.Request = a.Job.String(), a.Existing, request
-		}
-	}
+	a, request, _, err := s.proposeSignal(ctx, eng, s.signalWithStart(ctx, q, job, r.GetId()))
 	if err != nil {
 		r.Error = s.errorInfo(err)
+		return
 	}
+	r.Id = a.Job.String()
+	r.Existing = a.Existing
+	r.Request = request
 }
 
 const (
@@ -156,9 +137,6 @@ func (s *server) CreateLink(ctx context.Context, req *apiv1.CreateLinkRequest) (
 			}
 			if q.GetWithinMs() < 0 || q.GetWithinMs() > linkTTLMax.Milliseconds() {
 				return nil, convert.Invalid("a link can be valid for at most %v", linkTTLMax)
-			}
-			if err := s.requireSignals(); err != nil {
-				return nil, err
 			}
 			c := &fsmpb.CreateLink{Namespace: namespace, Job: id[:], Name: q.GetName(), Sha256: q.GetSha256(),
 				Person: q.GetPerson(), Asks: q.GetAsks(),
@@ -188,10 +166,4 @@ func (s *server) CreateLink(ctx context.Context, req *apiv1.CreateLinkRequest) (
 			}
 			return &apiv1.CreateLinkResponse{Index: index, UntilMs: c.UntilMs}, err
 		})
-}
-
-// requireSignals rejects a call until the cluster's version supports signals.
-func (s *server) requireSignals() error {
-	return s.requireVersion(fsm.VersionSignals,
-		"signals require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
 }

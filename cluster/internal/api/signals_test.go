@@ -12,7 +12,7 @@ import (
 
 // The string "true" instead of the boolean would count as a "no".
 func TestSignal_AValueThatCannotDecideIsRefused(t *testing.T) {
-	w := upgraded(t)
+	w := newServerWorld(t)
 	job, api := ulid.Make().String(), clientAs(w.follower.url, "root")
 	if _, err := api.SubmitJobs(t.Context(),
 		&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{{Id: job, Input: &apiv1.Value{Inline: []byte(`{"id": 7}`)}, Graph: []byte(

@@ -79,7 +79,7 @@ func TestStalled_WebhooksLeaveRoomForOthers(t *testing.T) {
 }
 
 func TestStalled_ApprovalsLeaveRoomForOthers(t *testing.T) {
-	w := upgraded(t)
+	w := newServerWorld(t)
 	_, link := w.asking("Proceed?")
 	for range 70 {
 		if status := w.announceBody(link, "", 100, "application/x-www-form-urlencoded"); status != http.StatusContinue {

@@ -27,9 +27,6 @@ func TestErrors_HaveSubcodesAlsoThroughAFollower(t *testing.T) {
 		}
 		return res.GetResults()[0].GetError()
 	}
-	if _, err := w.leader.FinishUpgrade(t.Context(), w.leader.eng.Load()); err != nil {
-		t.Fatal(err)
-	}
 	id := ulid.Make().String()
 	want(submit(&apiv1.Job{Id: id, Key: "k"}, "1"), "", "")
 	want(submit(&apiv1.Job{Id: id}, "2"), subcode.IDReused, id)

@@ -199,7 +199,7 @@ func (s *server) submitOf(j *apiv1.Job, into *submitted) (fsm.JobID, *fsmpb.Subm
 		return id, nil, convert.Invalid("the idempotency key is %d bytes; the maximum is %d: use a hash of it",
 			len(j.GetKey()), convert.NameMax)
 	}
-	options, err := convert.ParseJobOptions(j.GetOptions(), input, s.host.Machine().Version())
+	options, err := convert.ParseJobOptions(j.GetOptions(), input)
 	if err != nil {
 		return id, nil, err
 	}

@@ -62,11 +62,7 @@ func (s *server) submitInOrder(
 		job := &messages[i].job
 		var signal *fsmpb.SendSignal
 		if q := req.Jobs[i].GetSignal(); q != nil {
-			var err error
-			if signal, err = s.signalWithStart(ctx, q, job, r.Id); err != nil {
-				r.Error = s.errorInfo(err)
-				continue
-			}
+			signal = s.signalWithStart(ctx, q, job, r.Id)
 		}
 		all = append(all, engine.Submission{Job: job, Signal: signal, Key: keys.of(i)})
 		results = append(results, r)

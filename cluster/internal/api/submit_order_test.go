@@ -11,9 +11,6 @@ import (
 func TestSubmitJobs_ARejectionStopsOnlyItsOwnKey(t *testing.T) {
 	w := newServerWorld(t)
 	eng, _ := w.leader.Leading()
-	if _, err := eng.FinishUpgrade(t.Context()); err != nil {
-		t.Fatal(err)
-	}
 	limit := &fsmpb.SetNamespace{Name: "slow", Rate: &fsmpb.Rate{N: 1, PeriodMs: 3_600_000}}
 	if _, err := eng.SetNamespace(t.Context(), limit); err != nil {
 		t.Fatal(err)

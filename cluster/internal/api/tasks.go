@@ -36,8 +36,6 @@ func (s *server) SaveTask(ctx context.Context, req *apiv1.SaveTaskRequest) (*api
 				return nil, convert.TooLarge(
 					"the checkpoint is %d bytes; the maximum is %d: store the data elsewhere and save a reference",
 					len(q.GetData()), fsm.SaveMax)
-			case q.GetOwner() != 0 && s.host.Machine().Version() < fsm.VersionHolds:
-				return nil, convert.Invalid("owner requires cluster version %d", fsm.VersionHolds)
 			case !json.Valid(q.GetData()):
 				return nil, convert.InvalidJSON("data", q.GetData())
 			}
@@ -62,9 +60,6 @@ func (s *server) TellJob(ctx context.Context, req *apiv1.TellJobRequest) (*apiv1
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.TellJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.TellJobRequest) (*apiv1.TellJobResponse, error) {
 			id, err := convert.ParseJobID(q.GetJob())
-			if err == nil {
-				err = s.requireJobControl()
-			}
 			switch {
 			case err != nil:
 				return nil, err

@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-var _ = declare("CreateToken", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
+var _ = declare("CreateToken", policy{roles: authz.Admin, scope: authz.Cluster, audit: true, beforeUpgrade: true})
 
 func (s *server) CreateToken(ctx context.Context, req *apiv1.CreateTokenRequest) (*apiv1.CreateTokenResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CreateToken,
@@ -51,7 +51,7 @@ func (s *server) CreateToken(ctx context.Context, req *apiv1.CreateTokenRequest)
 		})
 }
 
-var _ = declare("DeleteToken", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
+var _ = declare("DeleteToken", policy{roles: authz.Admin, scope: authz.Cluster, audit: true, beforeUpgrade: true})
 
 func (s *server) DeleteToken(ctx context.Context, req *apiv1.DeleteTokenRequest) (*apiv1.DeleteTokenResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteToken,
@@ -64,7 +64,7 @@ func (s *server) DeleteToken(ctx context.Context, req *apiv1.DeleteTokenRequest)
 		})
 }
 
-var _ = declare("ListTokens", policy{roles: authz.Admin, scope: authz.Cluster})
+var _ = declare("ListTokens", policy{roles: authz.Admin, scope: authz.Cluster, beforeUpgrade: true})
 
 func (s *server) ListTokens(ctx context.Context, req *apiv1.ListTokensRequest) (*apiv1.ListTokensResponse, error) {
 	list, err := serveRead(ctx, s, req, false, apiv1connect.FanfoldClient.ListTokens,

@@ -1,16 +1,14 @@
 package api
 
 import (
-	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// useTypedGraphs replaces the graphs of a request with their typed forms, if the cluster's version
-// allows them. It must precede authorization, which reads the graphs. Nothing else reads a typed
-// form, so a follower that is behind leaves the choice to the leader.
-func (s *server) useTypedGraphs(msg any) {
+// useTypedGraphs replaces the graphs of a request with their typed forms, which SDKs of release 0.9
+// send beside plain ones. It must precede authorization, which reads the graphs.
+func useTypedGraphs(msg any) {
 	use := func(graph, typed *[]byte) {
-		if len(*typed) > 0 && s.host.Machine().Version() >= fsm.VersionTypedValues {
+		if len(*typed) > 0 {
 			*graph, *typed = *typed, nil
 		}
 	}

@@ -85,7 +85,7 @@ func (s *server) readValueAtLeader(ctx context.Context, q *apiv1.ReadValueReques
 	call, cancel := s.untilDeposed(ctx, leader)
 	defer cancel()
 	call, outgoing := connect.NewClientContext(call)
-	if err := s.markForwarded(ctx, outgoing.RequestHeader(), leader); err != nil {
+	if err := s.markForwarded(ctx, outgoing.RequestHeader()); err != nil {
 		return err
 	}
 	stream, err := s.peers.client(leader).ReadValue(call, q)

@@ -37,7 +37,7 @@ func (s *server) BindJob(ctx context.Context, req *apiv1.BindJobRequest) (*apiv1
 			if err := convert.CheckVersion(q.GetVersion()); err != nil {
 				return nil, err
 			}
-			id, err := s.controlledJob(q.GetId(), q.GetNamespace())
+			id, err := s.jobIn(q.GetId(), q.GetNamespace())
 			if err != nil {
 				return nil, err
 			}
@@ -77,9 +77,6 @@ func (s *server) rollJobs(ctx context.Context, eng *engine.Engine, q *apiv1.Roll
 		if after, err = convert.ParseJobID(q.GetPageToken()); err != nil {
 			return nil, err
 		}
-	}
-	if err := s.requireJobControl(); err != nil {
-		return nil, err
 	}
 	if _, err := eng.ReadIndex(ctx); err != nil {
 		return nil, err

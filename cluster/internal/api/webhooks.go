@@ -69,7 +69,7 @@ func (s *server) setWebhookOf(q *apiv1.SetWebhookRequest, scope []string) (c *fs
 	scheme := webhook.Standard
 	if p := q.GetSource(); p != nil {
 		scheme = p.GetScheme()
-		if err := inbound.CheckEventFilter(scheme, p.GetEvents(), s.host.Machine().Version()); err != nil {
+		if err := inbound.CheckEventFilter(scheme, p.GetEvents()); err != nil {
 			return nil, "", err
 		}
 		var options []byte
@@ -77,7 +77,7 @@ func (s *server) setWebhookOf(q *apiv1.SetWebhookRequest, scope []string) (c *fs
 			if err := s.graphs.check(p.GetGraph()); err != nil {
 				return nil, "", err
 			}
-			if options, err = convert.ParseJobOptions(p.GetOptions(), nil, s.host.Machine().Version()); err != nil {
+			if options, err = convert.ParseJobOptions(p.GetOptions(), nil); err != nil {
 				return nil, "", err
 			}
 			options = convert.WithCallScope(options, scope)
@@ -322,9 +322,6 @@ func (s *server) retryDeliveriesNow(
 		return nil, err
 	}
 	if err := convert.CheckName("endpoint", q.GetEndpoint()); err != nil {
-		return nil, err
-	}
-	if err := s.requireVersion(fsm.VersionBulk, "retrying all deliveries"+needsUpgrade); err != nil {
 		return nil, err
 	}
 	n, index, err := eng.RetryDeliveriesNow(ctx, ns, q.GetEndpoint())

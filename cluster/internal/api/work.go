@@ -52,6 +52,9 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 	if err := s.authorize(ctx, first); err != nil {
 		return err
 	}
+	if err := eng.CheckUpgraded(); err != nil {
+		return err
+	}
 	w, welcome, err := s.connectWorker(ctx, eng, first.GetHello(), workerRoute{proxied: s.proxied(ctx)})
 	if err != nil {
 		return err
@@ -115,20 +118,12 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	if err != nil {
 		return nil, nil, err
 	}
-	if s.requireJobControl() != nil {
-		open.Version = "" // an older binary would ignore it
-	}
-	if s.host.Machine().Version() >= fsm.VersionSessionKeys {
-		open.Key = engine.NewSessionKey()
-	}
+	open.Key = engine.NewSessionKey()
 	announcement, err := s.announcementOf(ctx, hello)
 	if err != nil {
 		return nil, nil, err
 	}
-	announces := s.supportsAnnounce()
-	if announces {
-		open.Announce = s.withCaller(ctx, announcement)
-	}
+	open.Announce = s.withCaller(ctx, announcement)
 	h := engine.Hello{
 		Session: s.resumableSession(ctx, eng, hello.GetSession()), Held: convert.ParseFences(hello.GetHeld()),
 		Polls: via.polls, Wait: via.wait, Sequence: hello.GetSequence(), ReportsLostLeases: hello.GetReportsLostLeases(), Pace: s.pacer.Wait,
@@ -156,13 +151,14 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	s.signalTypes.Note(eng, welcome.Key, hello)
 	s.noteHello(welcome.Session, hello)
 	w := &workerConn{s: s, out: out, items: hello.GetItems(), beat: make(chan struct{}, 1)}
-	if announcement != nil && (!announces || (welcome.Resumed && !s.host.Machine().SessionAnnounced(welcome.Session))) {
+	if announcement != nil && welcome.Resumed && !s.host.Machine().SessionAnnounced(welcome.Session) {
 		w.unannounced = announcement
 	}
 	return w, &apiv1.Welcome{
 		Session: welcome.Key, Id: welcome.Session, TtlMs: welcome.TTL.Milliseconds(), HeartbeatMs: welcome.TTL.Milliseconds() / heartbeatsPerTTL,
-		Resumed: welcome.Resumed, Drop: convert.Fences(welcome.Drop), StuckReports: announces, Journals: true, Workflows: true,
-		MarksOverlap: s.host.Machine().Version() >= fsm.VersionSilence, UnstartedReports: s.supportsAtMostOnce(),
+		Resumed: welcome.Resumed, Drop: convert.Fences(welcome.Drop),
+		// Workers of release 0.9 use a feature only if it is announced.
+		StuckReports: true, Journals: true, Workflows: true, MarksOverlap: true, UnstartedReports: true,
 	}, nil
 }
 
@@ -191,7 +187,7 @@ type workerConn struct {
 	stalled bool          // a send has timed out; owned by the sending goroutine
 	slow    *slowMessage  // nil unless it is a stream
 
-	unannounced *fsmpb.Announce // held until the cluster's upgrade; usually nil
+	unannounced *fsmpb.Announce // of a session from before cluster version 5; usually nil
 }
 
 var errDisconnected = errors.New("cluster: the worker closed the stream")
@@ -231,7 +227,7 @@ func (w *workerConn) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
 		prefetch = append(prefetch, engine.QueueTasks{Queue: q.GetQueue(), Tasks: q.GetSlots()})
 	}
 	for _, q := range msg.GetSlots() {
-		if q.GetSlots() > 0 && w.s.host.Machine().Version() >= fsm.VersionExtraSlots {
+		if q.GetSlots() > 0 {
 			prefetch = append(prefetch, engine.QueueTasks{Queue: q.GetQueue(), Slots: q.GetSlots()})
 		}
 	}
@@ -278,11 +274,10 @@ func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report, leavin
 	if len(reports) == 0 {
 		return nil
 	}
-	version := w.s.host.Machine().Version()
-	cmds, fences, wrong := parseReports(w.out.Session(), reports, version)
+	cmds, fences, wrong := convert.ParseReports(w.out.Session(), reports)
 	for i, c := range cmds {
 		if r := c.GetReleaseTask(); r != nil {
-			r.AfterReconnect = version >= fsm.VersionSilence && !leaving && w.out.SpansReconnect(fences[i])
+			r.AfterReconnect = !leaving && w.out.SpansReconnect(fences[i])
 		}
 	}
 	if eng, leading := w.s.host.Leading(); leading {
@@ -418,10 +413,6 @@ func (s *server) announcementOf(ctx context.Context, h *apiv1.Hello) (*fsmpb.Ann
 			if err != nil {
 				return nil, convert.Invalid("the defaults of task %q are invalid: %.1024v", k.GetName(), err)
 			}
-			if o.AtMostOnce && !s.supportsAtMostOnce() { // ignoring it would let the task run twice
-				return nil, convert.Invalid("task %q runs at most once, which needs cluster version %d: "+
-					"when all nodes run this release, run `fanfold cluster upgrade finish`", k.GetName(), fsm.VersionAtMostOnce)
-			}
 			options = dag.EncodeDefaults(o)
 		}
 		c.Defaults = append(c.Defaults, &fsmpb.TaskDefaults{Task: k.GetName(), Options: options})
@@ -432,15 +423,9 @@ func (s *server) announcementOf(ctx context.Context, h *apiv1.Hello) (*fsmpb.Ann
 	return c, nil
 }
 
-func (s *server) supportsAnnounce() bool { return s.host.Machine().Version() >= fsm.VersionAnnounce }
-
-func (s *server) supportsAtMostOnce() bool {
-	return s.host.Machine().Version() >= fsm.VersionAtMostOnce
-}
-
-// announceLate announces a worker that connected before the cluster's upgrade was finished.
+// announceLate announces a worker whose session is too old to have an announcement.
 func (w *workerConn) announceLate(ctx context.Context) error {
-	if w.unannounced == nil || !w.s.supportsAnnounce() {
+	if w.unannounced == nil {
 		return nil
 	}
 	c := w.unannounced

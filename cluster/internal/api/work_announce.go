@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
-	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
@@ -13,9 +12,6 @@ import (
 // Even a worker that announces nothing shows where its tasks run, and that can change their default
 // queue.
 func (s *server) withCaller(ctx context.Context, c *fsmpb.Announce) *fsmpb.Announce {
-	if s.host.Machine().Version() < fsm.VersionScopedDefaults {
-		return c
-	}
 	c = cmp.Or(c, new(fsmpb.Announce))
 	a := authz.FromContext(ctx)
 	c.Scoped = a.ScopedToQueues()

@@ -98,7 +98,6 @@ func (w *serverWorld) addQueues(n int) {
 // keysOfPolling returns the keys that each kind of request reads in a cluster with that many queues.
 func keysOfPolling(t *testing.T, queues int, limitedToken bool) map[string]uint64 {
 	w := newServerWorld(t)
-	w.upgrade()
 	w.addQueues(queues - 1)
 	p := &countedPoller{w: w, client: w.client, hello: testHello(2), keys: map[string]uint64{}}
 	p.hello.Kinds[0].Defaults = "{}"
@@ -155,7 +154,6 @@ func TestPolling_ReadsNoMoreKeysWithAThousandQueues(t *testing.T) {
 // The answers to one part of a request must not fill the outbox and block the next part.
 func TestSendWork_AnswersMoreReportsThanAStreamMayHavePending(t *testing.T) {
 	w := newServerWorld(t)
-	w.upgrade()
 	w.submit(w.client, "1")
 	p := &countedPoller{w: w, client: w.client, hello: testHello(1), keys: map[string]uint64{}}
 	work := result(p.poll("the first poll", 1, 0).Assignments[0], "1")

@@ -5,16 +5,11 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/fanfold/fanfold/cluster/internal/api/convert"
+	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
-
-func (w *serverWorld) upgrade() {
-	w.t.Helper()
-	if _, err := w.client.FinishUpgrade(w.t.Context(), &apiv1.FinishUpgradeRequest{}); err != nil {
-		w.t.Fatal(err)
-	}
-}
 
 // wantNoRequestsFor checks that a session cannot be closed, drained or reported for under a name.
 func (w *serverWorld) wantNoRequestsFor(session uint64, a *apiv1.Assignment) {
@@ -32,7 +27,6 @@ func (w *serverWorld) wantNoRequestsFor(session uint64, a *apiv1.Assignment) {
 
 func TestSession_BelongsToTheWorkerThatOpenedIt(t *testing.T) {
 	w := newServerWorld(t)
-	w.upgrade()
 	w.submit(w.client, "1")
 	hello := testHello(1)
 	hello.Nonce = []byte("0123456789abcdef")
@@ -81,16 +75,32 @@ func TestSession_BelongsToTheWorkerThatOpenedIt(t *testing.T) {
 	}
 }
 
+// openWithoutKey opens a session as a cluster did before it had session keys, and returns its ID.
+func (w *serverWorld) openWithoutKey(hello *apiv1.Hello) uint64 {
+	w.t.Helper()
+	open, err := convert.ParseHello(hello)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	stream, welcome, err := w.leader.eng.Load().OpenStream(w.t.Context(), engine.Hello{Open: open})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	stream.Abandon()
+	return welcome.Session
+}
+
 func TestSession_OpenedBeforeTheUpgradeKeepsWorking(t *testing.T) {
 	w := newServerWorld(t)
 	w.submit(w.client, "1")
-	streamer, welcome := w.work(testHello(1))
+	hello := testHello(1)
+	hello.Session = w.openWithoutKey(hello)
+	streamer, welcome := w.work(hello)
 	a := streamer.assignment()
-	poller := w.poll("0").Session
-	if welcome.Session != welcome.Id {
-		t.Fatalf("an older leader could not resume %v", welcome)
+	poller := fmt.Sprint(w.openWithoutKey(testHello(2)))
+	if welcome.Session != hello.Session {
+		t.Fatalf("session %d became %d", hello.Session, welcome.Session)
 	}
-	w.upgrade()
 
 	w.wantNoRequestsFor(welcome.Id, a)
 	streamer.send(result(a, "1"))

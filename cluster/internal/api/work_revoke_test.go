@@ -61,7 +61,6 @@ func TestWork_ATaskCanceledBeforeItsAssignmentIsSentIsStopped(t *testing.T) {
 	}{"task": {testGraph(t, "a"), 1}, "map": {dag.Encode(each), 3}} {
 		t.Run(name, func(t *testing.T) {
 			w := newServerWorld(t)
-			w.upgrade()
 			worker := newSlowWorker(w, 8)
 			job := &apiv1.Job{Id: ulid.Make().String(), Graph: c.graph, Input: &apiv1.Value{Inline: []byte(`[1,2,3]`)}}
 			if _, err := w.client.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}}); err != nil {

@@ -71,7 +71,6 @@ func TestWork_HeartbeatsAreAnswered(t *testing.T) {
 // A worker of release 0.3 releases the tasks that it has stopped when its lease ran out.
 func TestWork_AnOldWorkersLostLeaseDoesNotRepeatATaskWithCrashLimitOne(t *testing.T) {
 	w := newServerWorld(t)
-	w.upgrade()
 	for _, c := range []struct {
 		name                              string
 		crashLimit                        uint32
@@ -217,7 +216,7 @@ func TestWork_ADrainingWorkerGetsNothingNew(t *testing.T) {
 	id := w.submit(w.client, `1`)
 	res, err := w.client.ListWorkers(t.Context(), &apiv1.ListWorkersRequest{})
 	if err != nil || len(res.GetWorkers()) != 1 || !res.GetWorkers()[0].GetDraining() ||
-		res.GetWorkers()[0].GetSession() != welcome.GetSession() {
+		res.GetWorkers()[0].GetSession() != welcome.GetId() {
 		t.Fatalf("%v, %v", res, err)
 	}
 	got, err := w.client.GetJob(t.Context(), &apiv1.GetJobRequest{Id: id})

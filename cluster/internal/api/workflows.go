@@ -18,10 +18,6 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-func (s *server) requireCatalog() error {
-	return s.requireVersion(fsm.VersionCatalog, "using workflows by name"+needsUpgrade)
-}
-
 var _ = declare("ListWorkflows", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListWorkflows(
@@ -104,7 +100,7 @@ func (s *server) DeleteWorkflow(
 // currentWorkflow returns the definition of a name, without the number of its workers.
 func (s *server) currentWorkflow(v *fsm.View, q *apiv1.GetWorkflowRequest) (*apiv1.Workflow, error) {
 	ns, err := convert.ParseNamespace(q.GetNamespace())
-	if err := cmp.Or(err, convert.CheckName("workflow", q.GetName()), s.requireCatalog()); err != nil {
+	if err := cmp.Or(err, convert.CheckName("workflow", q.GetName())); err != nil {
 		return nil, err
 	}
 	stored, err := v.PinnedWorkflow(ns, q.GetName(), q.GetVersion())

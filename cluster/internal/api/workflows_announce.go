@@ -39,9 +39,6 @@ func (s *server) AnnounceWorkflows(
 func (s *server) announceWorkflows(
 	ctx context.Context, eng *engine.Engine, q *apiv1.AnnounceWorkflowsRequest,
 ) (*apiv1.AnnounceWorkflowsResponse, error) {
-	if err := s.requireCatalog(); err != nil {
-		return nil, err
-	}
 	if err := s.pacer.Wait(ctx); err != nil {
 		return nil, err
 	}
@@ -136,7 +133,7 @@ func (a *announcement) setGraph(w *fsmpb.Workflow, given *apiv1.Workflow) (err e
 		return errors.New("its graph has another name")
 	}
 	defaults := &apiv1.JobOptions{TimeoutMs: given.GetOptions().GetTimeoutMs(), NoDefaults: given.GetOptions().GetNoDefaults()}
-	if w.Options, err = convert.ParseJobOptions(defaults, nil, fsm.VersionCatalog); err != nil {
+	if w.Options, err = convert.ParseJobOptions(defaults, nil); err != nil {
 		return err
 	}
 	return a.checkQueues(a.s.pinQueues(a.actor, a.namespace, &w.Graph))

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -20,6 +21,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -35,6 +37,7 @@ type serverWorld struct {
 	follower *testHost
 	client   apiv1connect.FanfoldClient // of the leader
 	other    apiv1connect.FanfoldClient // of the follower
+	cfg      Config
 	endTerm  func()
 	endNodes context.CancelFunc
 }
@@ -134,6 +137,12 @@ func (h *testHost) onHash(r fsm.HashResult) {
 
 func newServerWorld(t testing.TB) *serverWorld {
 	t.Helper()
+	return newServerWorldAt(t, fsm.Version, Config{})
+}
+
+// newServerWorldAt is newServerWorld for a cluster version and a configuration of both nodes.
+func newServerWorldAt(t testing.TB, version uint32, cfg Config) *serverWorld {
+	t.Helper()
 	leader := &testHost{id: "n1", hashes: map[uint64]string{}, hashed: make(chan struct{})}
 	_, bench := t.(*testing.B)
 	m, err := fsm.Open(vfs.NewMem(), "state", fsm.Options{Logger: slog.New(slog.DiscardHandler),
@@ -143,8 +152,8 @@ func newServerWorld(t testing.TB) *serverWorld {
 	}
 	leader.m = m
 	follower := &testHost{id: "n2", m: m, hashes: leader.hashes, hashed: make(chan struct{})}
-	w := &serverWorld{t: t, m: m, leader: leader, follower: follower}
-	w.lead()
+	w := &serverWorld{t: t, m: m, leader: leader, follower: follower, cfg: cfg}
+	w.lead(version)
 	serving, end := context.WithCancel(context.Background())
 	w.endNodes = end
 	w.client = w.serve(serving, leader)
@@ -156,16 +165,25 @@ func newServerWorld(t testing.TB) *serverWorld {
 }
 
 // lead runs a log and an engine until the test or the term ends.
-func (w *serverWorld) lead() {
+func (w *serverWorld) lead(version uint32) {
 	log := engine.NewLocalLog(w.m)
-	eng, err := engine.New(engine.Config{Log: log, Machine: w.m, Watched: 1000})
-	if err != nil {
-		w.t.Fatal(err)
-	}
 	ctx, cancel := context.WithCancel(context.Background())
 	term, end := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { _ = log.Run(ctx) })
+	first, err := fsm.EncodeEntry(time.Now().UnixMilli(), []*fsmpb.Command{fsm.FinishUpgrade(version)})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	applied := make(chan error)
+	log.Propose(first, func(_ *fsm.Result, err error) { applied <- err })
+	if err := <-applied; err != nil {
+		w.t.Fatal(err)
+	}
+	eng, err := engine.New(engine.Config{Log: log, Machine: w.m, Watched: 1000})
+	if err != nil {
+		w.t.Fatal(err)
+	}
 	run := make(chan error, 1)
 	go func() { run <- eng.Run(term) }()
 	w.leader.eng.Store(eng)
@@ -192,7 +210,9 @@ func (w *serverWorld) nodes() *http.Client {
 
 func (w *serverWorld) serve(serving context.Context, h *testHost) apiv1connect.FanfoldClient {
 	others := w.nodes()
-	srv := httptest.NewUnstartedServer(New(h, Config{Client: others}))
+	cfg := w.cfg
+	cfg.Client = others
+	srv := httptest.NewUnstartedServer(New(h, cfg))
 	srv.Config.Protocols = unencryptedHTTP2()
 	srv.Config.Protocols.SetHTTP1(true)
 	srv.Config.BaseContext = func(net.Listener) context.Context { return WhileServing(serving) }

@@ -31,7 +31,7 @@ func Command(m *fsm.Machine, id fsm.JobID, namespace string, q *apiv1.StartBulkR
 			Action: s.Action, CutoffMs: op.GetCutoff(), Resend: op.GetResend(), Descendants: s.descendants,
 		},
 	}
-	if c.Reason == "" && s.Action == fsmpb.Bulk_CANCEL && m.Version() >= fsm.VersionOperations {
+	if c.Reason == "" && s.Action == fsmpb.Bulk_CANCEL {
 		c.Reason = "bulk operation " + id.String() // a search for the ID then finds exactly its jobs
 	}
 	if c.Jobs == 0 && c.PeriodMs == 0 {

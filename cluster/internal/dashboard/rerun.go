@@ -14,7 +14,6 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/jobtree"
 	"github.com/fanfold/fanfold/cluster/statusview"
-	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -54,25 +53,23 @@ func (v *rerunView) Previewed() string {
 	return digestOfText(fmt.Sprint(v.Job.GetFinishedMs(), v.From, v.Replaces, kept, v.Warnings))
 }
 
-func (d *dashboard) retry(ctx context.Context, q url.Values, state *pageState) (any, error) {
-	return d.retryPage(ctx, q, nil, state)
+func (d *dashboard) retry(ctx context.Context, q url.Values, _ *pageState) (any, error) {
+	return d.retryPage(ctx, q, nil)
 }
 
-func (d *dashboard) fork(ctx context.Context, q url.Values, state *pageState) (any, error) {
-	return d.forkPage(ctx, q, nil, state)
+func (d *dashboard) fork(ctx context.Context, q url.Values, _ *pageState) (any, error) {
+	return d.forkPage(ctx, q, nil)
 }
 
 // retryPage previews a retry. form is nil, or was sent by this page.
-func (d *dashboard) retryPage(ctx context.Context, q, form url.Values, state *pageState) (*rerunView, error) {
+func (d *dashboard) retryPage(ctx context.Context, q, form url.Values) (*rerunView, error) {
 	v, err := d.newRerunView(ctx, q, form)
 	if err != nil {
 		return nil, err
 	}
-	// An older node would take the form's input for a plain retry, so no box until all are gone.
-	if v.From != "" || state.cluster.GetClusterVersion() < fsm.VersionRetryInput {
+	if v.From != "" {
 		v.Input = inputBox{}
-	}
-	if v.From == "" {
+	} else {
 		d.offerRepair(ctx, v, form)
 	}
 	err = d.previewRerun(ctx, v, form, func(input *apiv1.Value) *apiv1.PreviewRerunRequest {
@@ -87,7 +84,7 @@ func (d *dashboard) retryPage(ctx context.Context, q, form url.Values, state *pa
 }
 
 // forkPage previews a fork. form is nil, or was sent by this page.
-func (d *dashboard) forkPage(ctx context.Context, q, form url.Values, state *pageState) (*rerunView, error) {
+func (d *dashboard) forkPage(ctx context.Context, q, form url.Values) (*rerunView, error) {
 	v, err := d.newRerunView(ctx, q, form)
 	if err != nil {
 		return nil, err
@@ -102,7 +99,7 @@ func (d *dashboard) forkPage(ctx context.Context, q, form url.Values, state *pag
 		v.Steps = append(v.Steps, v.From)
 	}
 	v.NewID = cmp.Or(form.Get("new_id"), ulid.Make().String())
-	v.Replaces = shouldReplace(v.Job, state.cluster)
+	v.Replaces = shouldReplace(v.Job)
 	return v, d.previewRerun(ctx, v, form, func(input *apiv1.Value) *apiv1.PreviewRerunRequest {
 		return &apiv1.PreviewRerunRequest{Fork: &apiv1.ForkPreview{From: v.From, Input: input}}
 	})
@@ -127,8 +124,8 @@ func retryable(j *apiv1.JobStatus) bool {
 
 // shouldReplace reports whether a fork of a job should mark it as replaced. The cluster rejects
 // that fork if the job already has the mark.
-func shouldReplace(j *apiv1.JobStatus, cluster *apiv1.ClusterStatusResponse) bool {
-	return retryable(j) && j.GetUndoOf() == "" && cluster.GetClusterVersion() >= fsm.VersionForks
+func shouldReplace(j *apiv1.JobStatus) bool {
+	return retryable(j) && j.GetUndoOf() == ""
 }
 
 // maxRelatives limits a walk along a job's ancestors.
@@ -203,8 +200,8 @@ func (d *dashboard) submitRerun(w http.ResponseWriter, r *http.Request) {
 		build = d.forkPage
 	}
 	p := d.pages[name]
-	p.view = func(ctx context.Context, q url.Values, state *pageState) (any, error) {
-		return build(ctx, q, form, state)
+	p.view = func(ctx context.Context, q url.Values, _ *pageState) (any, error) {
+		return build(ctx, q, form)
 	}
 	r.URL.RawQuery = q.Encode()
 	f := d.load(r, name, p, &pageState{initial: true})

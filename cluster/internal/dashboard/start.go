@@ -149,14 +149,10 @@ func (d *dashboard) runAgain(ctx context.Context, form url.Values) (string, erro
 	if err != nil {
 		return "", err
 	}
-	cluster, err := call(ctx, d.api.ClusterStatus, &apiv1.ClusterStatusRequest{Brief: true})
-	if err != nil {
-		return "", err
-	}
 	j := trace.Job
 	fork, err := call(ctx, d.api.ForkJob, &apiv1.ForkJobRequest{
 		Id: j.GetId(), Namespace: ns, Input: &apiv1.Value{Inline: input},
-		Replace: shouldReplace(j, cluster),
+		Replace: shouldReplace(j),
 	})
 	submittable := trace.TickMS == 0 && !j.GetInputWrapped()
 	if connect.CodeOf(err) == connect.CodePermissionDenied && submittable { // the role submit may not fork

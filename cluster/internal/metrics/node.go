@@ -58,7 +58,7 @@ func (n node) Collect(to chan<- prometheus.Metric) {
 	gauge(to, nodeInfo, 1, s.NodeID, s.ClusterID, s.Version)
 	gauge(to, nodeLeads, boolValue(s.LeaderID != "" && s.LeaderID == s.NodeID))
 	gauge(to, nodeHasLeader, boolValue(s.LeaderID != "" || s.Blocked != "")) // so that its unreadiness alerts
-	gauge(to, nodeReady, boolValue(s.LeaderID != "" && n.Unready() == ""))
+	gauge(to, nodeReady, boolValue(s.LeaderID != "" && n.Unready() == "" && s.ClusterVersion >= s.MinVersion))
 	if free, known := n.DiskFree(); known {
 		gauge(to, nodeDiskFree, float64(free))
 	}

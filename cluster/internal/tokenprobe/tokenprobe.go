@@ -1,7 +1,6 @@
 // Package tokenprobe asks another node whether its cluster has tokens.
 //
-// It uses calls that earlier releases have too. It calls ListTokens as a follower does for a caller
-// without a token, and asks a follower that does not reject this for its status.
+// It calls ListTokens as a follower does for a caller without a token.
 package tokenprobe
 
 import (
@@ -21,18 +20,16 @@ type Answer int
 
 const (
 	// Unknown is the answer of a node that is unreachable or belongs to another cluster, and of a
-	// follower before release 0.5.
+	// follower that requires no token, which may be behind.
 	Unknown Answer = iota
 	// Exist is the answer of a node that holds tokens.
 	Exist
 	// Absent is the answer of a leader without tokens, whose term a quorum has confirmed.
 	Absent
-	// NoneHere is the answer of a follower that requires no token. It may be behind.
-	NoneHere
 )
 
-// ChecksHeader is set in the responses to ClusterStatus by the nodes that check the callers of
-// forwarded calls themselves, which is from release 0.6.
+// ChecksHeader is set in the responses to ClusterStatus. It tells a node of release 0.9 that the
+// sender checks the callers of forwarded calls itself.
 const ChecksHeader = "Fanfold-Checks-Forwarded"
 
 // forwardedHeader is authz.ForwardedHeader. It keeps the other node from forwarding the call, and
@@ -45,48 +42,22 @@ const maxResponse = 16 << 20
 // Ask asks the node at an API address. The client must add no token. cluster is the ID of this
 // node's cluster, or "" if it has none yet.
 func Ask(ctx context.Context, client *http.Client, address, cluster string) Answer {
-	to := node{client: client, address: address, cluster: cluster}
-	list, err := call[apiv1.ListTokensRequest, apiv1.ListTokensResponse](
-		ctx, to, apiv1connect.FanfoldListTokensProcedure)
-	switch {
-	case len(list.GetTokens()) > 0: // an older leader with TLS, or one that ignores tokens
-		return Exist
-	case err == nil:
-		return Absent
-	case subcode.Of(wire.ErrorInfo(err)) == subcode.TokenRequired:
-		return Exist
-	case !connect.IsWireError(err):
-		return Unknown
-	}
-	status, _ := call[apiv1.ClusterStatusRequest, apiv1.ClusterStatusResponse](
-		ctx, to, apiv1connect.FanfoldClusterStatusProcedure)
-	switch safeguards := status.GetSafeguards(); {
-	case safeguards == nil:
-		return Unknown
-	case safeguards.GetTokens():
-		return Exist
-	}
-	return NoneHere
-}
-
-// node is the node that is asked.
-type node struct {
-	client           *http.Client
-	address, cluster string
-}
-
-// call sends an empty request. It creates a client for that one method, because one for the whole
-// API costs more than the call.
-func call[Q, R any](ctx context.Context, to node, procedure string) (*R, error) {
-	req := connect.NewRequest(new(Q))
+	req := connect.NewRequest(new(apiv1.ListTokensRequest))
 	req.Header().Set(forwardedHeader, "1")
-	if to.cluster != "" {
-		req.Header().Set(wire.ClusterHeader, to.cluster)
+	if cluster != "" {
+		req.Header().Set(wire.ClusterHeader, cluster)
 	}
-	method := connect.NewClient[Q, R](to.client, "http://"+to.address+procedure, connect.WithReadMaxBytes(maxResponse))
+	// A client for the whole API would cost more than the call.
+	method := connect.NewClient[apiv1.ListTokensRequest, apiv1.ListTokensResponse](
+		client, "http://"+address+apiv1connect.FanfoldListTokensProcedure, connect.WithReadMaxBytes(maxResponse))
 	res, err := method.CallUnary(ctx, req)
-	if err != nil {
-		return nil, err
+	switch {
+	case wire.ErrorInfo(err).GetSubcode() == subcode.TokenRequired:
+		return Exist
+	case err != nil:
+		return Unknown
+	case len(res.Msg.GetTokens()) > 0: // a leader that ignores tokens
+		return Exist
 	}
-	return res.Msg, nil
+	return Absent
 }

@@ -246,6 +246,9 @@ func (c requester) route(r *http.Request) (*http.Response, error) {
 		r.Header.Set(wire.AddressHeader, r.URL.Host)
 		return c.next.Do(r)
 	}
+	if err := router.checkVersion(c.base); err != nil {
+		return nil, err
+	}
 	router.mu.Lock()
 	p := router.paths[r.URL.Host]
 	proxied, failures := false, 0

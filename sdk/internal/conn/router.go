@@ -59,6 +59,7 @@ type Router struct {
 	bodyLimit  bodyLimit
 	uplink     uplink
 	delay      atomic.Pointer[delay] // see NoteDelay
+	tooOld     sync.Map              // by base URL, the status of a node that this client does not support
 
 	mu      sync.Mutex       // guards what follows
 	paths   map[string]*path // by host
@@ -278,6 +279,7 @@ func (r *Router) ask(ctx context.Context, base string, url int) leaderView {
 		return leaderView{url: url, err: err, connected: connected.Load()}
 	}
 	r.notePath(base, m.Proxied)
+	r.noteVersion(base, m)
 	return leaderView{
 		url: url, cluster: m.ClusterId, proxied: m.Proxied, term: m.Term,
 		leader: m.LeaderAddress, leads: m.LeaderAddress != "" && m.NodeId == m.LeaderId,
@@ -356,14 +358,11 @@ func (r *Router) testAddress(base string) {
 	configured := slices.Contains(r.cfg.URLs, base)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// A node of release 0.2 denies its status to a worker's token. That identifies the cluster too,
-	// because no other cluster knows the token's role.
-	knowsToken := connect.CodeOf(o.err) == connect.CodePermissionDenied
-	if !knowsToken && (o.err != nil || (o.cluster != r.cluster && !configured)) {
+	if o.err != nil || (o.cluster != r.cluster && !configured) {
 		return
 	}
 	delete(r.tried, base)
-	if o.leads || knowsToken {
+	if o.leads {
 		r.term = o.term
 		r.use(base, configured && !o.proxied)
 	}

@@ -59,8 +59,7 @@ const (
 // anyone is the actor of most requests to a cluster without tokens, which then allocate none.
 var anyone = &Actor{basis: unchecked}
 
-// Identity names an actor. A node sends it along when it forwards a call. Releases before 0.6
-// neither send nor read Fingerprint and Node.
+// Identity names an actor. A node sends it along when it forwards a call.
 type Identity struct {
 	Token       string `json:"token,omitempty"`       // the token's name
 	Fingerprint string `json:"fingerprint,omitempty"` // tells the token from others that had its name

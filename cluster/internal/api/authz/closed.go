@@ -33,7 +33,7 @@ func (s *Authenticator) fromClosedNode(q request, set *fsm.Tokens) admission {
 	switch {
 	case !ok || q.Header.Get(ForwardedHeader) == forwardedUnchecked:
 		return s.reject(q, CodeUnauthenticated, "the forwarded call has no checked caller")
-	case s.isRemovedNode(who, false):
+	case s.isRemovedNode(who):
 		return s.rejectCredentials(q, subcode.NodeRemoved,
 			"client certificate rejected: its node was removed from the cluster")
 	case who.Person != "":

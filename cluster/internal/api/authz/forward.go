@@ -13,8 +13,7 @@ import (
 const ForwardedHeader = "X-Fanfold-Forwarded"
 
 // forwardedUnchecked is the value of ForwardedHeader with which a node says that it has not checked
-// the caller, and that the token in the request, if any, is the caller's. Releases before 0.6 always
-// send "1", and accept any value.
+// the caller, and that the token in the request, if any, is the caller's.
 const forwardedUnchecked = "unchecked"
 
 // OnBehalfHeader carries the Identity of a forwarded call. The leader authorizes and audits the
@@ -28,9 +27,8 @@ func (who Identity) String() string {
 }
 
 // MarkForwarded adds the headers that tell another node that a request is forwarded, and on whose
-// behalf. It reports whether this node vouches for the caller, which takes the node secret unless
-// the cluster is closed.
-func (s *Authenticator) MarkForwarded(a *Actor, h http.Header) (vouches bool) {
+// behalf. Vouching for the caller takes the node secret, unless the cluster is closed.
+func (s *Authenticator) MarkForwarded(a *Actor, h http.Header) {
 	if a != anyone {
 		h.Set(OnBehalfHeader, a.Identity.String())
 	}
@@ -38,25 +36,24 @@ func (s *Authenticator) MarkForwarded(a *Actor, h http.Header) (vouches bool) {
 	if s.Closed && checked { // this node's certificate vouches
 		h.Set(ForwardedHeader, "1")
 		h.Del("Authorization")
-		return true
+		return
 	}
 	if set := s.tokens(); set != nil && checked {
 		h.Set(ForwardedHeader, "1")
 		h.Set("Authorization", "Bearer "+set.NodeSecret())
-		return true
+		return
 	}
 	h.Set(ForwardedHeader, forwardedUnchecked)
 	if a.secret != "" {
 		h.Set("Authorization", "Bearer "+a.secret)
 	}
-	return false
 }
 
 // fromNode authenticates a request that is marked as forwarded. node reports whether its sender has
 // proved to be a node.
 //
 // A certificate proves only that. To vouch for a caller, the sender must also present the node
-// secret, which it has exactly if it holds the tokens. All releases with tokens send it.
+// secret, which it has exactly if it holds the tokens.
 func (s *Authenticator) fromNode(q request, set *fsm.Tokens, node bool) admission {
 	required := set != nil && !s.IgnoreTokens
 	marked := q.Header.Get(ForwardedHeader) == forwardedUnchecked
@@ -74,14 +71,12 @@ func (s *Authenticator) fromNode(q request, set *fsm.Tokens, node bool) admissio
 		}
 	}
 	switch {
-	case s.isRemovedNode(who, vouched):
+	case s.isRemovedNode(who):
 		return s.rejectCredentials(q, subcode.NodeRemoved,
 			"client certificate rejected: its node was removed from the cluster")
 	case !required || vouched:
 		return s.asIdentity(q, who, set)
-	case !marked && q.secret != "":
-		// This is an outdated node secret, or any token from an older node. Such a node sends its own
-		// FANFOLD_TOKEN in place of the caller's while it lacks the tokens.
+	case !marked && q.secret != "": // an outdated node secret
 		s.Reject(q.w, q.Request, errSenderBehind)
 		return admission{}
 	}
@@ -102,12 +97,8 @@ func onBehalfOf(r *http.Request) (who Identity, ok bool) {
 
 // isRemovedNode reports whether a forwarded call comes from the certificate of a removed node. Its
 // sender may have missed the removal.
-func (s *Authenticator) isRemovedNode(who Identity, vouched bool) bool {
-	if who.Node != "" {
-		return s.IsRemoved(who.Node)
-	}
-	// An older node does not say that a certificate is a node's, but no other needs no token.
-	return vouched && who.Name() == "" && who.Certificate != "" && s.IsRemoved(who.Certificate)
+func (s *Authenticator) isRemovedNode(who Identity) bool {
+	return who.Node != "" && s.IsRemoved(who.Node)
 }
 
 // asIdentity admits the caller that another node has named. The sender may have missed a

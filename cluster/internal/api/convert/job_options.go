@@ -15,8 +15,8 @@ import (
 )
 
 // ParseJobOptions validates a job's options and encodes them for the log. It returns nil for a job
-// without options. version is the cluster's version.
-func ParseJobOptions(o *apiv1.JobOptions, input *fsmpb.Value, version uint32) ([]byte, error) {
+// without options.
+func ParseJobOptions(o *apiv1.JobOptions, input *fsmpb.Value) ([]byte, error) {
 	if o == nil {
 		return nil, nil
 	}
@@ -27,11 +27,9 @@ func ParseJobOptions(o *apiv1.JobOptions, input *fsmpb.Value, version uint32) ([
 	if err := fillHeaders(out, o); err != nil {
 		return nil, err
 	}
-	if version >= fsm.VersionAnnounce {
-		fillNoDefaults(out, o)
-	}
+	fillNoDefaults(out, o)
 	var err error
-	if out.Unique, err = ParseUnique(o.GetUnique(), input, version); err != nil {
+	if out.Unique, err = ParseUnique(o.GetUnique(), input); err != nil {
 		return nil, err
 	}
 	if o.GetBatch() != "" {
@@ -41,7 +39,7 @@ func ParseJobOptions(o *apiv1.JobOptions, input *fsmpb.Value, version uint32) ([
 		}
 		out.Batch = id[:]
 	}
-	if o.GetWaitingSender() != "" && version >= fsm.VersionMessages {
+	if o.GetWaitingSender() != "" {
 		id, err := ParseJobID(o.GetWaitingSender())
 		if err != nil {
 			return nil, err
@@ -55,10 +53,6 @@ func ParseJobOptions(o *apiv1.JobOptions, input *fsmpb.Value, version uint32) ([
 		return nil, err
 	}
 	out.Version = o.GetVersion()
-	if out.Version != "" && version < fsm.VersionManageJobs {
-		return nil, Refuse(fsm.CodeConflict,
-			"pinning a job to a version requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
-	}
 	out.Attributes = o.GetAttributes()
 	if len(out.Attributes) > 0 {
 		if r := fsm.CheckAttributes(out.Attributes); r != nil {
@@ -182,7 +176,7 @@ var (
 )
 
 // ParseUnique converts a job's unique key. A missing key is derived from the input.
-func ParseUnique(u *apiv1.Unique, input *fsmpb.Value, version uint32) (*fsmpb.Unique, error) {
+func ParseUnique(u *apiv1.Unique, input *fsmpb.Value) (*fsmpb.Unique, error) {
 	if u == nil {
 		return nil, nil
 	}
@@ -202,10 +196,6 @@ func ParseUnique(u *apiv1.Unique, input *fsmpb.Value, version uint32) (*fsmpb.Un
 		Key: u.GetKey(), Derived: u.GetDerived(), Mode: fsmpb.Unique_Mode(mode), Scope: fsmpb.Unique_Scope(scope),
 		OnConflict: fsmpb.Unique_Conflict(on), PeriodMs: u.GetPeriodMs(), MaxMs: u.GetMaxMs(), SharedScope: u.GetSharedScope(),
 	}
-	if (out.OnConflict == fsmpb.Unique_WAIT || out.SharedScope != "") && version < fsm.VersionKeyOrder {
-		return nil, Refuse(fsm.CodeConflict,
-			"the conflict policy wait and shared scopes require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
-	}
 	if out.SharedScope != "" && !dag.ValidName(out.SharedScope) {
 		return nil, Invalid("invalid shared scope %.64q: use 1 to 255 letters, digits and ._/-", out.SharedScope)
 	}
@@ -222,7 +212,7 @@ func ParseUnique(u *apiv1.Unique, input *fsmpb.Value, version uint32) (*fsmpb.Un
 			out.Key = hex.EncodeToString(blob.GetSha256())
 		}
 	}
-	if out.Derived && version >= fsm.VersionByValue {
+	if out.Derived {
 		out.ByValue = byValue(u, out.Key, input)
 	}
 	return out, nil

@@ -23,11 +23,9 @@ type writeMessages struct {
 }
 
 // ParseJournalWrite converts a write of a durable function. The argument scope has the queues of the
-// worker's token, and version is the cluster's.
-func ParseJournalWrite(session uint64, w *apiv1.JournalWrite, scope []string, version uint32) (*fsmpb.Command, *fsm.Refusal) {
+// worker's token.
+func ParseJournalWrite(session uint64, w *apiv1.JournalWrite, scope []string) (*fsmpb.Command, *fsm.Refusal) {
 	switch {
-	case version < fsm.VersionFunctions:
-		return nil, Refuse(fsm.CodeConflict, "durable functions require a finished cluster upgrade: run `fanfold cluster upgrade finish`")
 	case w.GetSequence() == 0:
 		return nil, Refuse(fsm.CodeInvalid, "the writes of an attempt are numbered from 1")
 	case len(w.GetRecords()) > fsm.MaxJournalRecords || w.SizeVT() > journalWriteMax:
@@ -40,17 +38,14 @@ func ParseJournalWrite(session uint64, w *apiv1.JournalWrite, scope []string, ve
 	c := &m.write
 	c.Session, c.Fence, c.Task = session, &m.fence, &m.task
 	c.Sequence, c.After, c.Cancel, c.Suspend, c.Await = w.Sequence, w.After, w.Cancel, w.Suspend, w.Await
-	if version >= fsm.VersionHolds {
-		c.Strict, c.CallsBelow, c.MoreCases, c.StepTimeoutMs = w.Strict, w.CallsBelow, journalCases(w.MoreCases), w.StepTimeoutMs
-	}
-	if version >= fsm.VersionSignalBatches {
-		c.SignalWindow = w.SignalWindow
-	}
-	if version >= fsm.VersionCanceledCalls {
-		c.Compensate = w.Compensate
-	}
+	c.Strict = w.Strict
+	c.CallsBelow = w.CallsBelow
+	c.MoreCases = journalCases(w.MoreCases)
+	c.StepTimeoutMs = w.StepTimeoutMs
+	c.SignalWindow = w.SignalWindow
+	c.Compensate = w.Compensate
 	var refusal *fsm.Refusal
-	if err := fillJournalWrite(c, w, scope, version); errors.As(err, &refusal) {
+	if err := fillJournalWrite(c, w, scope); errors.As(err, &refusal) {
 		return nil, refusal
 	} else if err != nil {
 		return nil, Refuse(fsm.CodeInvalid, err.Error())
@@ -58,24 +53,17 @@ func ParseJournalWrite(session uint64, w *apiv1.JournalWrite, scope []string, ve
 	return &m.cmd, nil
 }
 
-func fillJournalWrite(c *fsmpb.WriteJournal, w *apiv1.JournalWrite, scope []string, version uint32) (err error) {
+func fillJournalWrite(c *fsmpb.WriteJournal, w *apiv1.JournalWrite, scope []string) (err error) {
 	for _, r := range w.Records {
 		out := journalRecord(r)
-		if version < fsm.VersionHolds {
-			out.TookMs, out.Retry, out.Request = 0, nil, nil
-		}
-		if version >= fsm.VersionSignalBatches {
-			out.SignalOrder = r.GetSignalOrder()
-		}
-		if version >= fsm.VersionQuestions {
-			out.Question = r.GetQuestion()
-		}
+		out.SignalOrder = r.GetSignalOrder()
+		out.Question = r.GetQuestion()
 		if r.GetValue() != nil {
 			if out.Value, err = ParseValue("the value", r.Value); err != nil {
 				return err
 			}
 		}
-		if out.Options, err = ParseJobOptions(r.GetOptions(), out.Value, version); err != nil {
+		if out.Options, err = ParseJobOptions(r.GetOptions(), out.Value); err != nil {
 			return err
 		}
 		if len(out.Graph) > 0 {

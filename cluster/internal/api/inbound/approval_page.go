@@ -115,6 +115,9 @@ func (a *approvals) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				Title: "Invalid answer", Note: "Go back and choose one of the buttons.", Again: true, status: http.StatusBadRequest,
 			})
 			return
+		case leads && answer > 0 && eng.CheckUpgraded() != nil: // a rejected answer would count as too late
+			a.show(w, busy)
+			return
 		case leads:
 			if page := a.serveLocal(ctx, eng, r.PathValue("link"), answer); page != nil {
 				a.show(w, page)

@@ -106,7 +106,7 @@ var githubEvent = regexp.MustCompile(`^[a-z0-9_*]+(\..+)?$`)
 
 // CheckEventFilter rejects a filter that would drop the messages that it seems to select. Their
 // sender would get 200 and never repeat them.
-func CheckEventFilter(scheme string, events []string, version uint32) error {
+func CheckEventFilter(scheme string, events []string) error {
 	github := scheme == fsm.SchemeGitHub
 	for _, e := range events {
 		switch {
@@ -116,9 +116,6 @@ func CheckEventFilter(scheme string, events []string, version uint32) error {
 			return convert.Invalid(
 				"invalid event filter %.100q: use a GitHub event, such as push, or an event and its action, such as pull_request.opened",
 				e)
-		case version < fsm.VersionEventPatterns && (strings.Contains(e, "*") || (github && strings.Contains(e, "."))):
-			return convert.Invalid("the event filter %.100q needs cluster version %d: run `fanfold cluster upgrade finish`",
-				e, fsm.VersionEventPatterns)
 		}
 	}
 	return nil

@@ -25,7 +25,6 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/secret"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/sdk/api/newer"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
@@ -177,9 +176,12 @@ func (c *Client) At(address string) apiv1connect.FanfoldClient {
 	}
 	node, ok := c.nodes.Load(address)
 	if !ok {
-		node, _ = c.nodes.LoadOrStore(address, newer.Than(apiv1connect.NewFanfoldClient(by, base,
+		guard := new(versionGuard)
+		guard.node = apiv1connect.NewFanfoldClient(by, base,
 			connect.WithReadMaxBytes(maxMessage),
-			connect.WithAcceptCompression("gzip", nil, nil)))) // compression would cost the leader CPU time
+			connect.WithAcceptCompression("gzip", nil, nil), // compression would cost the leader CPU time
+			connect.WithInterceptors(connect.UnaryInterceptorFunc(guard.intercept)))
+		node, _ = c.nodes.LoadOrStore(address, guard.node)
 	}
 	return node.(apiv1connect.FanfoldClient)
 }

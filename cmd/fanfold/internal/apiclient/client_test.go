@@ -15,8 +15,10 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/dag/subcode"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/versioncheck"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
@@ -34,7 +36,7 @@ type node struct {
 }
 
 func (n *node) ClusterStatus(context.Context, *apiv1.ClusterStatusRequest) (*apiv1.ClusterStatusResponse, error) {
-	return &apiv1.ClusterStatusResponse{ClusterId: n.cluster, NewestVersion: 3}, nil
+	return &apiv1.ClusterStatusResponse{ClusterId: n.cluster, NewestVersion: versioncheck.MinVersion}, nil
 }
 
 func (n *node) next() error {
@@ -266,15 +268,15 @@ func TestUpload_CutsAndSums(t *testing.T) {
 }
 
 func TestRefused_ANextStepIsGivenWhereTheAnswerNamesNone(t *testing.T) {
-	for message, want := range map[string]string{
-		"there is no job X: it was purged":                           "see `fanfold job list`",
-		"there is no redrive X":                                      "see `fanfold dead redrives`",
-		"there is no batch X":                                        "see `fanfold batch list`",
-		"there is no queue \"q\": `fanfold queue list` shows others": "",
-		"the job has no step of that name":                           "",
+	for code, want := range map[string]string{
+		subcode.UnknownJob:     "see `fanfold job list`",
+		subcode.UnknownRedrive: "see `fanfold dead redrives`",
+		subcode.UnknownBatch:   "see `fanfold batch list`",
+		subcode.Other:          "",
 	} {
-		if code, hint := exit.Of(Refused(&apiv1.ErrorInfo{Code: "NOT_FOUND", Message: message})); code != exit.NotFound || hint != want {
-			t.Errorf("%q: exit code %d, next %q, want %q", message, code, hint, want)
+		err := Refused(&apiv1.ErrorInfo{Code: "NOT_FOUND", Subcode: code, Message: "there is none"})
+		if status, hint := exit.Of(err); status != exit.NotFound || hint != want {
+			t.Errorf("%s: exit code %d, next %q, want %q", code, status, hint, want)
 		}
 	}
 }

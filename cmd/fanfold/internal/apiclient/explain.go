@@ -23,7 +23,7 @@ func transient(err error) bool {
 	if info := wire.ErrorInfo(err); info != nil {
 		switch info.GetCode() {
 		case "NOT_LEADER", "NO_LEADER", "OUTCOME_UNKNOWN", "OVERLOADED":
-			return true
+			return info.GetSubcode() != subcode.UpgradeUnfinished // the user is who would have to act
 		}
 		return false
 	}
@@ -35,11 +35,11 @@ func transient(err error) bool {
 	return errors.As(err, &failed) && (failed.Code() == connect.CodeUnavailable || !connect.IsWireError(err))
 }
 
-// viaRemovedNode reports whether a leader of 0.8 or earlier has rejected the removed node that
+// viaRemovedNode reports whether a leader has rejected the certificate of the removed node that
 // forwarded a call. Another node will serve it, unless the rejected certificate is the client's own.
 func (c *Client) viaRemovedNode(err error) bool {
 	info := wire.ErrorInfo(err)
-	return info.GetCode() == "UNAUTHENTICATED" && subcode.Of(info) == subcode.NodeRemoved && !c.isNode
+	return info.GetCode() == "UNAUTHENTICATED" && info.GetSubcode() == subcode.NodeRemoved && !c.isNode
 }
 
 // invalidUTF8 reports whether a request could not be sent because one of its strings is not UTF-8.
@@ -146,7 +146,7 @@ func Refused(info *apiv1.ErrorInfo) error {
 	case "NOT_FOUND":
 		return exit.With(exit.NotFound, notFoundHint(info), err)
 	case "INVALID", "TOO_LARGE":
-		if subcode.Of(info) == subcode.PageSize { // every list command calls that field --limit
+		if info.GetSubcode() == subcode.PageSize { // every list command calls that field --limit
 			err = errors.New(strings.ReplaceAll(info.GetMessage(), "page_size", "--limit"))
 		}
 		return exit.With(exit.Usage, "", err) // the message says what to fix
@@ -155,13 +155,17 @@ func Refused(info *apiv1.ErrorInfo) error {
 	case "NOT_ENDED":
 		return exit.With(exit.Conflict, "wait for it with `fanfold job watch`, or stop it with `fanfold job cancel`", err)
 	case "NO_LEADER", "NOT_LEADER":
+		if info.GetSubcode() == subcode.UpgradeUnfinished {
+			return exit.With(exit.Conflict,
+				"that cannot be undone: take a backup first, and see docs/upgrade.md for the effect on jobs", err)
+		}
 		return exit.With(exit.Unavailable, "`fanfold cluster status` shows which nodes are reachable; `job list "+
 			"--stale` and `batch list --stale` work without a leader", err)
 	case "OVER_BUDGET":
 		return exit.With(exit.Unavailable,
 			"retry when some jobs have finished; `fanfold queue show` and `fanfold cluster budget` show the quotas", err)
 	case "OVERLOADED":
-		if subcode.Of(info) == subcode.DiskFull {
+		if info.GetSubcode() == subcode.DiskFull {
 			return exit.With(exit.Unavailable,
 				"run `fanfold doctor --data DIR` on those machines to see their free space", err)
 		}
@@ -183,7 +187,7 @@ var listCommands = map[string]string{
 
 // notFoundHint returns the next step for a NOT_FOUND error, or "" if it would repeat the message.
 func notFoundHint(info *apiv1.ErrorInfo) string {
-	command, ok := listCommands[subcode.Of(info)]
+	command, ok := listCommands[info.GetSubcode()]
 	if !ok || strings.Contains(info.GetMessage(), command) {
 		return ""
 	}

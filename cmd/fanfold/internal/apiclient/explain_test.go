@@ -10,15 +10,12 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-func TestRefused_AdvisesForRewordedAndOlderMessages(t *testing.T) {
+func TestRefused_AdvisesBySubcode(t *testing.T) {
 	for _, c := range []struct{ code, subcode, message, want string }{
 		{code: "NOT_FOUND", subcode: subcode.UnknownBatch, message: "reworded", want: "fanfold batch list"},
-		{code: "NOT_FOUND", message: "no batch B1 in namespace a", want: "fanfold batch list"},
 		{code: "NOT_FOUND", subcode: subcode.UnknownJob, message: "try `fanfold job list`", want: "fanfold job list"},
 		{code: "OVERLOADED", subcode: subcode.DiskFull, message: "reworded", want: "fanfold doctor"},
-		{code: "OVERLOADED", message: "low on disk space (n1): make room on their disks", want: "fanfold doctor"},
 		{code: "INVALID", subcode: subcode.PageSize, message: "lower page_size", want: "lower --limit"},
-		{code: "INVALID", message: "page_size is 5000; the maximum is 1000", want: "--limit is 5000"},
 	} {
 		err := Refused(&apiv1.ErrorInfo{Code: c.code, Subcode: c.subcode, Message: c.message})
 		if _, hint := exit.Of(err); strings.Count(err.Error()+hint, c.want) != 1 {

@@ -49,9 +49,6 @@ func clusterHashCmd(a *cli.App) *cobra.Command {
 				asking, cancel := context.WithTimeout(ctx, hashWaitMS*time.Millisecond+checkTimeout)
 				answer, err := client.At(address).NodeHash(asking, &apiv1.NodeHashRequest{Index: marker.GetIndex(), WaitMs: hashWaitMS})
 				cancel()
-				if err == nil && answer.GetNodeId() != node.GetId() { // release 0.2 does not relay
-					err = fmt.Errorf("%s cannot be reached from here", node.GetApiAddress())
-				}
 				if err != nil {
 					missing = append(missing, fmt.Errorf("node %s: %w", node.GetId(), err))
 					continue

@@ -10,8 +10,9 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -75,6 +76,9 @@ func upgradeLine(s *apiv1.ClusterStatusResponse) string {
 	if newest <= at || (s.GetAppliedIndex() == 0 && len(s.GetNodes()) == 0) { // an empty node does not know the version
 		return ""
 	}
+	if at < engine.MinVersion && mayBeBehind(s) {
+		return ""
+	}
 	var old, silent []string
 	for _, node := range s.GetNodes() {
 		switch {
@@ -85,6 +89,9 @@ func upgradeLine(s *apiv1.ClusterStatusResponse) string {
 		}
 	}
 	state := fmt.Sprintf("the cluster is at version %d, and the newest binary supports %d", at, newest)
+	if at < engine.MinVersion {
+		state += fmt.Sprintf("; this release runs no jobs below version %d", engine.MinVersion)
+	}
 	switch {
 	case len(old) > 0:
 		return state + "; an older binary runs on " + strings.Join(old, ", ")
@@ -92,4 +99,15 @@ func upgradeLine(s *apiv1.ClusterStatusResponse) string {
 		return state + "; version unknown for " + strings.Join(silent, ", ")
 	}
 	return state + "; all nodes are upgraded: run fanfold cluster upgrade finish"
+}
+
+// mayBeBehind reports whether a status is that of a follower which has not applied all that its
+// leader has. One that is replaying the log reports the old versions that it passes through.
+func mayBeBehind(s *apiv1.ClusterStatusResponse) bool {
+	for _, node := range s.GetNodes() {
+		if node.GetLeader() && node.GetAppliedIndex() > s.GetAppliedIndex() {
+			return true
+		}
+	}
+	return false
 }

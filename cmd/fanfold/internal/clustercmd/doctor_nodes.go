@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/engine"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
@@ -91,8 +92,6 @@ func nodeProbes(s apiclient.Survey) []apiclient.Probe {
 		id := m.Node.GetId()
 		given := slices.ContainsFunc(s.Given,
 			func(p apiclient.Probe) bool { return p.Status.GetNodeId() == id || p.Address == m.Node.GetApiAddress() })
-		// Check the responding node's ID: a node of release 0.2 returns its own status instead of
-		// relaying the probe to the member.
 		if !given && s.Foreign(m) == "" && (m.Status.GetNodeId() == id || (m.Err != nil && m.Node.GetReachable())) {
 			all = append(all, m.Probe)
 		}
@@ -114,7 +113,7 @@ func checkIdentities(s apiclient.Survey) (all []Finding, foreign []string) {
 			all = append(all, Finding{about, Fail,
 				fmt.Sprintf("advertises %s, which from this machine leads to another cluster: %s",
 					m.Node.GetApiAddress(), apiclient.Describe(m.Advertised)),
-				"correct its --api-advertise: clients before release 0.3 follow that address"})
+				"correct its --api-advertise: clients cannot reach the node directly"})
 		}
 	}
 	return all, foreign
@@ -230,7 +229,10 @@ func checkNodeCertificate(ctx context.Context, dir, address string) Finding {
 }
 
 func checkVersions(s *apiv1.ClusterStatusResponse) Finding {
-	if line := upgradeLine(s); line != "" {
+	switch line := upgradeLine(s); {
+	case line != "" && s.GetClusterVersion() < engine.MinVersion:
+		return Finding{"versions", Fail, line, "see docs/upgrade.md"}
+	case line != "":
 		return Finding{"versions", Warn, line, "see docs/upgrade.md"}
 	}
 	return Finding{"versions", Pass, fmt.Sprintf("the cluster and all its binaries are at version %d", max(1, s.GetClusterVersion())), ""}

@@ -3,13 +3,11 @@ package clustercmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -42,7 +40,7 @@ func checkNamespaces(ctx context.Context, client *apiclient.Client, withEvidence
 			failures++
 			all = append(all, Finding{"queues", Warn, fmt.Sprintf("cannot check namespace %s: %v", namespace.GetName(), err), "see fanfold queue list"})
 		}
-		if errors.Is(err, errNodeTooOld) || ctx.Err() != nil || failures == maxNamespaceFailures {
+		if ctx.Err() != nil || failures == maxNamespaceFailures {
 			return all
 		}
 		for _, p := range problems {
@@ -55,16 +53,10 @@ func checkNamespaces(ctx context.Context, client *apiclient.Client, withEvidence
 	return all
 }
 
-// errNodeTooOld is the error of listProblems for a node of release 0.3 or earlier.
-var errNodeTooOld = errors.New("the node's release is too old to list problems")
-
 func listProblems(ctx context.Context, client *apiclient.Client, namespace string) ([]*apiv1.Problem, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	res, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListProblems, &apiv1.ListProblemsRequest{Namespace: namespace})
-	if code, _ := exit.Of(err); code == exit.Conflict { // the call has no other conflict
-		return nil, errNodeTooOld
-	}
 	return res.GetProblems(), err
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -71,6 +72,7 @@ of the old cluster first, or both clusters will run the same jobs.`,
 			}
 			var done cluster.Restored
 			var tokens *fsm.Tokens
+			var version uint32
 			var missingFiles error
 			v, err := readBackup(cmd.Context(), a, args[0], from,
 				func(v *backupstore.Repository, _ backup.Header, snapshot io.Reader, advance advanceFunc) (err error) {
@@ -80,6 +82,7 @@ of the old cluster first, or both clusters will run the same jobs.`,
 							return reached, err
 						}
 						tokens = m.Tokens()
+						version = m.Version()
 						// Here, an interruption still leaves the restore unfinished.
 						missingFiles = restoreFiles(cmd.Context(), v, m.ClusterID())
 						return reached, cmd.Context().Err()
@@ -95,6 +98,10 @@ of the old cluster first, or both clusters will run the same jobs.`,
 			v.Note("%s", restoredAccess(tokens, done.At, f.HasSecret))
 			for _, step := range stepsAfterRestore(f, peers) {
 				v.Note("next: %s", step)
+			}
+			if version < engine.MinVersion {
+				v.Note("next: run `fanfold cluster upgrade finish`: the backup is of cluster version %d, and this "+
+					"release runs no jobs below version %d; see docs/upgrade.md", version, engine.MinVersion)
 			}
 			return missingFiles
 		},

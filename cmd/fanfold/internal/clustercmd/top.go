@@ -83,7 +83,7 @@ func sampleTop(ctx context.Context, client *apiclient.Client, namespace string) 
 		return nil, nil, err
 	}
 	problems, err := listProblems(ctx, client, namespace)
-	if err != nil && err != errNodeTooOld {
+	if err != nil {
 		return nil, nil, err
 	}
 	v.Problems = statusview.WithProblems(s, problems)

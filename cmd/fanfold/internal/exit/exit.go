@@ -53,7 +53,7 @@ var Codes = []struct {
 	{Invariant, "a node detected an internal error (a bug)"},
 	{LogStore, "a node could not write its log or vote, or the disk hung"},
 	{StateStore, "a node could not write its state, or the disk hung"},
-	{TooNew, "a node's data was written by a newer version"},
+	{TooNew, "a node's data was written by a newer version, or its peers are too old"},
 	{Divergence, "a replica's state differs from the other replicas"},
 	{Corruption, "a node's data is corrupt or incomplete"},
 	{Removed, "a node was removed from its cluster"},

@@ -8,7 +8,6 @@ import (
 	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
-	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -36,7 +35,7 @@ const jobDryRunUsage = "show the effects on related jobs, and change nothing"
 func warnOfJob(ctx context.Context, a *cli.App, client *apiclient.Client, namespace string, b bulkAction, id string) {
 	ctx, cancel := context.WithTimeout(ctx, cli.WarningTimeout)
 	defer cancel()
-	b.hintAtChildren(ctx, a, client, a.WarnOfJobs(ctx, client, namespace, b.apiName(), id), id)
+	b.hintAtChildren(a, a.WarnOfJobs(ctx, client, namespace, b.apiName(), id), id)
 }
 
 func previewJob(
@@ -52,7 +51,7 @@ func previewJob(
 		return err
 	}
 	a.WarnOfEffects(found)
-	b.hintAtChildren(ctx, a, client, found, id)
+	b.hintAtChildren(a, found, id)
 	if found.Rejected > 0 {
 		return a.PrintPreview(cli.Preview{}, "nothing would be %s: %s", b.done, found.Rejection)
 	}
@@ -64,17 +63,8 @@ func previewJob(
 
 // hintAtChildren names the command for the children that an action on a parent leaves out. It still
 // works when the parent has been deleted.
-func (b bulkAction) hintAtChildren(
-	ctx context.Context, a *cli.App, client *apiclient.Client, found *statusview.Preview, parent string,
-) {
-	if !found.LeavesChildren() {
-		return
+func (b bulkAction) hintAtChildren(a *cli.App, found *statusview.Preview, parent string) {
+	if found.LeavesChildren() {
+		a.Note("for its child jobs, use `fanfold bulk %s --part-of %s --descendants`", b.name, parent)
 	}
-	status, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ClusterStatus,
-		&apiv1.ClusterStatusRequest{Brief: true})
-	if err == nil && status.GetClusterVersion() < fsm.VersionOperations { // which rejects --descendants
-		a.Note("for its child jobs, use `fanfold bulk %s --part-of %s`, and likewise for theirs", b.name, parent)
-		return
-	}
-	a.Note("for its child jobs, use `fanfold bulk %s --part-of %s --descendants`", b.name, parent)
 }

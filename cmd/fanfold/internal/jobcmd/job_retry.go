@@ -2,7 +2,6 @@ package jobcmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -15,7 +14,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -38,16 +36,8 @@ func jobRetryCmd(a *cli.App) *cobra.Command {
 			if dryRun {
 				return previewRerun(cmd.Context(), a, client, &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace, RetryFrom: from})
 			}
-			if resend {
-				if err := checkCanResend(cmd.Context(), client); err != nil {
-					return err
-				}
-			}
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob,
 				&apiv1.RetryJobRequest{Id: id, Namespace: namespace, From: from, Resend: resend})
-			if err == nil && from != "" && answer.GetFromEntry() == 0 {
-				return errors.New("the leader runs an older version, and has made a plain retry: --from needs an upgraded cluster")
-			}
 			return reportRetry(a, id, answer, err)
 		})
 	cmd.Example = cli.Examples(
@@ -90,18 +80,6 @@ keys, and the messages after the first compensated step are sent again.`
 	rewindFlags(cmd, &from, &resend)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd
-}
-
-// checkCanResend asks before the retry, because an older node would ignore --resend. It would then
-// record the changed messages as sent, which no later retry can undo.
-func checkCanResend(ctx context.Context, client *apiclient.Client) error {
-	status, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ClusterStatus,
-		&apiv1.ClusterStatusRequest{Brief: true})
-	if err != nil || status.GetClusterVersion() >= fsm.VersionMessages {
-		return err
-	}
-	return exit.With(exit.Conflict, "upgrade all nodes, and run `fanfold cluster upgrade finish`",
-		fmt.Errorf("--resend needs cluster version %d", fsm.VersionMessages))
 }
 
 func rewindFlags(cmd *cobra.Command, from *string, resend *bool) {

@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -57,9 +57,6 @@ To create the job if there is none, use ` + "`fanfold submit --request`.",
 
 // printReply waits for the outcome of a request, and prints its reply.
 func printReply(ctx context.Context, a *cli.App, client *apiclient.Client, namespace, id string) error {
-	if id == "" {
-		return errors.New("the leader runs an older version, and has sent the request as a plain signal: upgrade the nodes")
-	}
 	for {
 		res, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.AwaitReply,
 			&apiv1.AwaitReplyRequest{Request: id, Namespace: namespace, WaitMs: waitStepMS})

@@ -19,11 +19,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -238,6 +241,7 @@ func devCluster(ctx context.Context, a *cli.App, f devFlags, dir string) error {
 	for _, node := range c.Nodes {
 		fmt.Fprintf(a.Out, "  %s  pid %-7d API %s  Raft %s\n", node.ID, node.Process.PID(), node.API, node.Raft)
 	}
+	noteUnfinishedUpgrade(ready, a, c.Remote())
 	defer startSample(ctx, a, f, c.Addresses())()
 	printNextSteps(a, c.Addresses(), f)
 	ticker := time.NewTicker(500 * time.Millisecond)
@@ -255,6 +259,15 @@ func devCluster(ctx context.Context, a *cli.App, f devFlags, dir string) error {
 				fmt.Fprintf(a.Err, "node %s exited; restart it with: %s\n", node.ID, strings.Join(c.Command(node), " "))
 			}
 		}
+	}
+}
+
+// noteUnfinishedUpgrade tells the user if the data is too old to run jobs, which the nodes say only
+// in their log files. Only the leader knows that, and it stores nothing for an empty submission.
+func noteUnfinishedUpgrade(ctx context.Context, a *cli.App, client *apiclient.Client) {
+	_, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.SubmitJobs, new(apiv1.SubmitJobsRequest))
+	if code, _ := exit.Of(err); code == exit.Conflict {
+		a.Note("warning: %v", err)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/cluster/statusview"
@@ -67,16 +68,44 @@ func startEmbeddedNode(ctx context.Context, a *cli.App, dir string) (*sdk.Client
 	working, stop := context.WithCancel(context.WithoutCancel(ctx))
 	ended := make(chan error, 1)
 	go func() { ended <- errors.Join(node.Run(working), node.Close()) }()
-	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: ports[:1]})
+	var client *sdk.Client
+	if err = checkResumable(ctx, node, dir, ended); err == nil {
+		client, err = sdk.NewClient(sdk.ClientConfig{Addresses: ports[:1]})
+	}
 	if err != nil {
 		stop()
-		return nil, nil, errors.Join(err, <-ended)
+		return nil, nil, errors.Join(err, cli.NodeError(<-ended))
 	}
 	return client, func() error {
 		err := client.Close()
 		stop()
 		return errors.Join(err, cli.NodeError(<-ended))
 	}, nil
+}
+
+// leaderPoll is how often a starting node is asked whether it leads.
+const leaderPoll = 5 * time.Millisecond
+
+// checkResumable fails if dir holds a run of an old release, whose node would reject every call
+// until the client gave up. It waits until the node leads or has ended, and leaves its error in
+// ended.
+func checkResumable(ctx context.Context, node *cluster.Node, dir string, ended chan error) error {
+	for len(ended) == 0 {
+		leader, leads := node.Leading()
+		if leads && leader.CheckUpgraded() != nil {
+			return exit.With(exit.Conflict,
+				fmt.Sprintf("to resume it, start `fanfold dev --data %[1]s`, run `fanfold cluster upgrade finish`, "+
+					"and stop it again; to start over, delete %[1]s", dir),
+				errors.New("an earlier release has left this run unfinished"))
+		}
+		if leads {
+			return nil
+		}
+		if err := apiclient.Sleep(ctx, leaderPoll); err != nil {
+			return err
+		}
+	}
+	return errors.New("the local node has stopped")
 }
 
 // checkCommandWorkers requires a cluster for --remote, and prints note if no connected worker runs

@@ -1,4 +1,4 @@
-package newer
+package versioncheck
 
 import (
 	"cmp"
@@ -17,21 +17,38 @@ type Use struct {
 	Value string                         // if set, only this value is new
 }
 
-var usesByMessage sync.Map // protoreflect.MessageDescriptor to []Use
+// Table finds the fields of its rows in messages. It is safe for concurrent use.
+type Table struct {
+	rows   []Row
+	newest uint32
+	uses   sync.Map // protoreflect.MessageDescriptor to []Use
+}
+
+// NewTable returns the table with the given rows.
+func NewTable(rows ...Row) *Table {
+	t := &Table{rows: rows}
+	for _, row := range rows {
+		t.newest = max(t.newest, row.Since)
+	}
+	return t
+}
+
+// Newest returns the cluster version from which no row applies.
+func (t *Table) Newest() uint32 { return t.newest }
 
 // Uses returns the places of all rows in a type of message, newest first. The result is shared, and
 // must not be modified.
-func Uses(message protoreflect.MessageDescriptor) []Use {
-	if cached, ok := usesByMessage.Load(message); ok {
+func (t *Table) Uses(message protoreflect.MessageDescriptor) []Use {
+	if cached, ok := t.uses.Load(message); ok {
 		return cached.([]Use)
 	}
-	uses := findUses(message, nil)
+	uses := t.findUses(message, nil)
 	slices.SortStableFunc(uses, func(a, b Use) int { return cmp.Compare(b.Since, a.Since) })
-	usesByMessage.Store(message, uses)
+	t.uses.Store(message, uses)
 	return uses
 }
 
-func findUses(message protoreflect.MessageDescriptor, above []protoreflect.FieldDescriptor) (uses []Use) {
+func (t *Table) findUses(message protoreflect.MessageDescriptor, above []protoreflect.FieldDescriptor) (uses []Use) {
 	for i := range message.Fields().Len() {
 		field := message.Fields().Get(i)
 		if slices.Contains(above, field) { // a recursive message
@@ -39,15 +56,15 @@ func findUses(message protoreflect.MessageDescriptor, above []protoreflect.Field
 		}
 		path := append(slices.Clone(above), field)
 		wanted := nameOf(field)
-		for r := range rows {
-			for _, name := range rows[r].Fields {
+		for r := range t.rows {
+			for _, name := range t.rows[r].Fields {
 				if named, value, _ := strings.Cut(name, "="); named == wanted {
-					uses = append(uses, Use{Row: &rows[r], Name: name, Path: path, Value: value})
+					uses = append(uses, Use{Row: &t.rows[r], Name: name, Path: path, Value: value})
 				}
 			}
 		}
 		if inner := elementOf(field).Message(); inner != nil {
-			uses = append(uses, findUses(inner, path)...)
+			uses = append(uses, t.findUses(inner, path)...)
 		}
 	}
 	return uses
@@ -65,7 +82,8 @@ func elementOf(field protoreflect.FieldDescriptor) protoreflect.FieldDescriptor 
 	return field
 }
 
-// In reports whether a message sets the field. It must be of the type that was passed to [Uses].
+// In reports whether a message sets the field. It must be of the type that was passed to
+// [Table.Uses].
 func (u Use) In(m protoreflect.Message) bool {
 	field := u.Path[0]
 	switch {

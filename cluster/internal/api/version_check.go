@@ -9,25 +9,51 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/sdk/api/newer"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/versioncheck"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// The node's side of the table in sdk/api/newer/fields.go.
+// MinVersionHeader is set in the responses to ClusterStatus, to the oldest cluster version at which
+// the node runs jobs. Releases up to 0.9 run them at every version, and do not set it.
+const MinVersionHeader = "Fanfold-Min-Version"
+
+// checkUpgraded rejects a call that a suspended leader does not serve; see engine.MinVersion. The
+// engine would reject its commands too. But a handler might first find another reason, or report
+// the rejection for a single job, and a client takes either for final.
+func checkUpgraded(eng *engine.Engine, request proto.Message) error {
+	suspension := eng.CheckUpgraded()
+	if suspension == nil {
+		return nil
+	}
+	if p := policyByRequest[proto.MessageName(request)]; p.roles.Has(fsm.RoleRead) || p.beforeUpgrade {
+		return nil
+	}
+	return suspension
+}
+
+// requireVersion rejects a call until the cluster has been upgraded to version. The engine checks
+// the kinds of commands, and checkFields the fields of requests. This is for the rest, such as a
+// preview, or a new call that sets a new field of an old command.
+func (s *server) requireVersion(version uint32, feature string) error {
+	if s.host.Machine().Version() < version {
+		return convert.Refuse(fsm.CodeConflict,
+			feature+" requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
+	}
+	return nil
+}
 
 // earlyField returns the newest row with the given policy that a request uses before the cluster has
 // its version, as far as this node knows, or nil.
-func (s *server) earlyField(request proto.Message, policy newer.Policy) *newer.Row {
+func (s *server) earlyField(request proto.Message, policy versioncheck.Policy) *versioncheck.Row {
 	version := s.host.Machine().Version()
-	if version >= fsm.Version {
+	if version >= s.cfg.fields.Newest() {
 		return nil
 	}
 	m := request.ProtoReflect()
-	for _, use := range newer.Uses(m.Descriptor()) {
-		nestedRead := policy == newer.ServeLocally && len(use.Path) > 1
+	for _, use := range s.cfg.fields.Uses(m.Descriptor()) {
+		nestedRead := policy == versioncheck.ServeLocally && len(use.Path) > 1
 		if use.Before != policy || nestedRead {
 			continue
 		}
@@ -41,7 +67,7 @@ func (s *server) earlyField(request proto.Message, policy newer.Policy) *newer.R
 // checkFields rejects an authorized request that uses a field too early. Its error is ready for the
 // wire.
 func (s *server) checkFields(ctx context.Context, request proto.Message, leading bool) error {
-	row := s.earlyField(request, newer.Reject)
+	row := s.earlyField(request, versioncheck.Reject)
 	if row == nil {
 		return nil
 	}
@@ -70,51 +96,4 @@ func (s *server) leaderVersion(ctx context.Context) (uint32, error) {
 		})
 	}
 	return 0, err
-}
-
-// parseReports converts reports without the fields that the cluster's version lacks. It is
-// handwritten for speed, and a test compares it with the table.
-func parseReports(
-	session uint64, reports []*apiv1.Report, version uint32,
-) ([]*fsmpb.Command, []fsm.Fence, engine.Acks) {
-	if version >= fsm.Version {
-		return convert.ParseReports(session, reports)
-	}
-	for _, r := range reports {
-		if r.GetBegun() != nil && version < fsm.VersionBegunSteps {
-			r.Begun = nil
-		}
-	}
-	cmds, fences, wrong := convert.ParseReports(session, reports)
-	for _, c := range cmds {
-		if f := c.GetFailTask(); f.GetStuck() && version < fsm.VersionAnnounce {
-			f.Stuck = false
-		}
-		if f := c.GetFailTask(); f.GetCrash() && version < fsm.VersionProcessCrash {
-			f.Crash = false
-		}
-		if e := c.GetFailTask().GetError(); e.GetDetails() != "" && version < fsm.VersionErrorDetails {
-			e.Details = ""
-		}
-		if f := c.GetFailTask(); f.GetStep() != nil && version < fsm.VersionFunctions {
-			f.Step = nil
-		}
-		if f := c.GetFailTask(); f != nil && version < fsm.VersionHolds {
-			f.HeldAt = 0
-			if f.Step != nil {
-				f.Step.TookMs, f.Step.Retry, f.Step.Request = 0, nil, nil
-			}
-		}
-		if f := c.GetFailTask(); f != nil && version < fsm.VersionUnreachable {
-			f.UnreachableMs = 0
-		}
-		if done := c.GetCompleteTask(); len(done.GetReplies()) > 0 && version < fsm.VersionRequests {
-			done.Replies = nil
-		}
-		if r := c.GetReleaseTask(); r != nil {
-			r.LeaseLost = r.LeaseLost && version >= fsm.VersionSilence
-			r.Unstarted = r.Unstarted && version >= fsm.VersionAtMostOnce
-		}
-	}
-	return cmds, fences, wrong
 }

@@ -1,0 +1,43 @@
+package versioncheck
+
+// Row says from which version some request fields are understood, and what happens before.
+type Row struct {
+	// Fields are named as in the schema: "Message.field", or "Message.field=value" for a new value
+	// of a string or an enum. A row also covers the first fields of a message that came with it.
+	Fields []string
+	Since  uint32 // the cluster version (docs/formats.md)
+	Before Policy
+	// Feature completes "support for" in errors. A row with Pass says here why it is harmless to
+	// ignore the field.
+	Feature string
+}
+
+// Policy is what a node that knows a field does while the cluster's version is below the field's.
+type Policy int
+
+const (
+	// Reject fails a unary call with CONFLICT. A follower does so too, because its leader might
+	// ignore the field.
+	Reject Policy = iota + 1
+	// ServeLocally answers a read from the node's own state, for the same reason. It does not apply
+	// where the read's request is part of another, as the filter of a bulk operation is.
+	ServeLocally
+	// RejectInHandler leaves the rejection to handwritten code on the leader. It is for streams,
+	// and for batches, in which one job or report must not fail the others.
+	RejectInHandler
+	// Drop means that handwritten code on the leader leaves the field out of its command. Nobody
+	// else may drop it: a follower may not have heard yet that the upgrade is finished.
+	Drop
+	// Pass means that the API does not check the version. An older binary ignores the field.
+	Pass
+)
+
+// Rejection is the message for a request that uses the row's fields before the upgrade is finished.
+func (r *Row) Rejection() string {
+	return "support for " + r.Feature + " requires a finished cluster upgrade: " +
+		"upgrade all nodes, then run `fanfold cluster upgrade finish`"
+}
+
+// Fields lists the fields that were added to existing requests after [MinVersion]. A new call needs
+// no row, because an older node rejects it.
+var Fields = NewTable()
