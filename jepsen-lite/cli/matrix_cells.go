@@ -33,23 +33,21 @@ func sliceOf(cells []matrix.Cell, slice string) ([]matrix.Cell, error) {
 	return chosen, nil
 }
 
-// buildBinaries builds the older releases and the binary with fault injection, if the cells need
+// buildBinaries builds the previous release and the binary with fault injection, if the cells need
 // them. Each trial would build its own, but a compiler would then starve the nodes of the trial
 // beside it. Errors are left to those trials, which meet them again and report them in their rows.
 func buildBinaries(ctx context.Context, cells []matrix.Cell, dir string) {
 	needsFaults := false
-	releases := map[string]bool{}
+	upgrades := false
 	for _, cell := range cells {
 		nemeses, _ := nemesis.Find(cell.Nemeses)
 		for _, n := range nemeses {
 			needsFaults = needsFaults || n.Inside
-			releases[n.From] = true
+			upgrades = upgrades || n.From != ""
 		}
 	}
-	for _, commit := range nemesis.Releases() {
-		if releases[commit] {
-			_, _ = faultclient.Older(ctx, commit)
-		}
+	if upgrades {
+		_, _ = faultclient.Older(ctx, nemesis.PreviousRelease)
 	}
 	if needsFaults && !faultclient.Built {
 		_, _ = faultclient.Build(ctx, dir, faultclient.Kind{Faults: true})

@@ -70,9 +70,8 @@ var smoke = []Cell{
 	cell("lease", "pause-worker"),
 	cell("submit", "partition-half", "one-way-in"),
 	cell("register", "pause-leader"),
-	cell("submit", "upgrade-9d9adf1"),
-	cell("lease", "upgrade-91878987"),
-	secure(cell("dag", "upgrade-91878987")),
+	cell("lease", "upgrade"),
+	secure(cell("dag", "upgrade")),
 	secure(cell("restore", "rolling-restart")),
 	cell("lease", "clock-offset"),
 	cell("timers", "clock-jump"),
@@ -126,7 +125,7 @@ func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 	case "smoke":
 		cells, left = only(smoke, workloads, append(nemeses, upgrades...))
 	case "nightly":
-		cells, left = slices.Concat(nightly(workloads, nemeses, seed), upgraded(upgrades), large(nemeses, seed), dedicated()), lacking(nemeses)
+		cells, left = slices.Concat(nightly(workloads, nemeses, seed), upgraded(), large(nemeses, seed), dedicated()), lacking(nemeses)
 	case "random":
 		cells = randomTier(workloads, nemeses, seed)
 	default:
@@ -140,7 +139,7 @@ func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 		}
 		if tier != "smoke" {
 			upgrade := slices.ContainsFunc(cells[i].Nemeses, func(n string) bool { return slices.Contains(upgrades, n) })
-			if r.IntN(secureOneIn) == 0 && !upgrade { // not every release supports TLS, so upgraded decides
+			if r.IntN(secureOneIn) == 0 && !upgrade { // upgraded decides for those
 				cells[i].Secure = true
 			}
 		}
@@ -239,35 +238,14 @@ func large(nemeses []string, seed uint64) []Cell {
 // secureUpgrades are the workloads that are upgraded from the previous release with TLS and tokens.
 var secureUpgrades = []string{"functions", "files", "map-reduce"}
 
-// upgraded pairs each workload that older releases support with one upgrade nemesis: the one that
-// it names, or else the next in turn. Those workloads are also upgraded from the previous release,
-// which most users have, and the basic ones from every release.
-func upgraded(upgrades []string) (cells []Cell) {
-	releases := nemesis.Releases()
-	newest := "upgrade-" + releases[len(releases)-1]
-	add := func(workload, upgrade string) {
-		c := cell(workload, upgrade)
-		c.Secure = upgrade == newest && slices.Contains(secureUpgrades, workload)
-		if !slices.ContainsFunc(cells, func(other Cell) bool { return other.String() == c.String() }) {
+// upgraded upgrades a cluster from the previous release under each workload that can run there.
+func upgraded() (cells []Cell) {
+	for _, w := range workload.All() {
+		if !w.NoUpgrade {
+			c := cell(w.Name, "upgrade")
+			c.Secure = slices.Contains(secureUpgrades, w.Name)
 			cells = append(cells, c)
 		}
-	}
-	for _, upgrade := range upgrades {
-		for _, workload := range []string{"lease", "dag", "map-reduce"} {
-			add(workload, upgrade)
-		}
-	}
-	turn := 0
-	for _, w := range workload.All() {
-		if w.From != "" {
-			add(w.Name, "upgrade-"+w.From)
-		} else if !w.Recent {
-			add(w.Name, upgrades[turn%len(upgrades)])
-			turn++
-		} else {
-			continue
-		}
-		add(w.Name, newest)
 	}
 	return cells
 }

@@ -276,7 +276,7 @@ func TestWithHistory_UpgradesNeedTheirOlderProgram(t *testing.T) {
 		t.Errorf("with all commits %d of %d cells are kept", len(kept), len(cells))
 	}
 	kept, left := WithHistory(cells, func(string) bool { return false })
-	if len(kept)+len(left) != len(cells) || len(left) == 0 || !strings.Contains(left[0], "upgrade-") {
+	if len(kept)+len(left) != len(cells) || len(left) == 0 || !strings.Contains(left[0], "upgrade") {
 		t.Errorf("without them %d of %d cells are kept, and %v are left out", len(kept), len(cells), left)
 	}
 }

@@ -14,24 +14,18 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// older lists the commits to upgrade from: one for each earlier cluster version (docs/formats.md).
-var older = []string{
-	"9d9adf1", "053bf33", "5f62c72", "98b4efe", "6d46925", "ea29e96", "7236bd8", "541f3c9e", "0a328aab", "91878987",
-}
-
-// Releases returns the commits to upgrade from, oldest first.
-func Releases() []string { return slices.Clone(older) }
+// PreviousRelease is the commit of release 0.9, from which a rolling upgrade starts.
+const PreviousRelease = "8944f46b"
 
 func init() {
-	for _, commit := range older {
-		register(Nemesis{
-			Name: "upgrade-" + commit,
-			About: "do a rolling upgrade from commit " + commit + " to this binary, " +
-				"roll one node back temporarily, and finish the upgrade",
-			From: commit, Proves: &Rule{"U1", "a rolling upgrade succeeds, and a node can roll back until the upgrade is finished"},
-			Strike: upgrade,
-		})
-	}
+	register(Nemesis{
+		Name: "upgrade",
+		About: "do a rolling upgrade from the previous release to this binary, " +
+			"roll one node back temporarily, and finish the upgrade",
+		From:   PreviousRelease,
+		Proves: &Rule{"U1", "a rolling upgrade succeeds, and a node can roll back until the upgrade is finished"},
+		Strike: upgrade,
+	})
 }
 
 // upgrade performs the rolling upgrade of docs/upgrade.md, followers first, and rolls one node back

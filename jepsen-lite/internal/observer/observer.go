@@ -34,8 +34,6 @@ type Config struct {
 	// Control configures the client that cancels the jobs. It should bypass network faults, so
 	// that jobs finish while their waiters are cut off.
 	Control sdk.ClientConfig
-	// NoStreams omits the followers of output streams, which older releases lack.
-	NoStreams bool
 	// History receives every call.
 	History *history.Recorder
 }
@@ -77,9 +75,7 @@ func New(cfg Config) (*Observer, error) {
 		history: cfg.History,
 		turns:   semaphore.NewWeighted(int64(len(cfg.Routes))),
 	}
-	if !cfg.NoStreams {
-		o.kinds = append(o.kinds, followKind)
-	}
+	o.kinds = append(o.kinds, followKind)
 	for _, route := range cfg.Routes {
 		c, err := newClient(o, route)
 		if err != nil {

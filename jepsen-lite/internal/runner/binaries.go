@@ -44,45 +44,24 @@ func (t *trial) nodeArgs() (args []string) {
 	return append(append(args, "--log-store", t.LogStore), t.work.NodeArgs...)
 }
 
-// firstSecure is the oldest release from which upgrades with TLS and tokens are tested.
-const firstSecure = "7236bd8"
-
 // chooseOlder builds the older release that an upgrade nemesis starts from. It rejects options that
-// the release does not support.
+// an upgrade is not tested with.
 func (t *trial) chooseOlder(ctx context.Context) error {
-	var from []string
-	for _, n := range t.nemeses {
-		if n.From != "" {
-			from = append(from, n.From)
-		}
-	}
 	switch {
-	case len(from) == 0:
+	case !slices.ContainsFunc(t.nemeses, func(n nemesis.Nemesis) bool { return n.From != "" }):
 		return nil
-	case len(from) > 1:
-		return errors.New("a run can start from only one older release: choose one upgrade nemesis")
 	case t.NonVoter:
-		return fmt.Errorf("commit %s does not support non-voters: omit --non-voter", from[0])
-	case t.Secure && !hasFeaturesOf(from[0], firstSecure):
-		return fmt.Errorf("a secure upgrade needs commit %s or later: omit --secure and the nemeses that need it",
-			firstSecure)
+		return errors.New("an upgrade is not tested with a non-voter: omit --non-voter")
 	case t.breakable:
-		return fmt.Errorf("commit %s does not support faults inside a node: omit those nemeses", from[0])
-	case t.work.Recent && !hasFeaturesOf(from[0], t.work.From):
-		return fmt.Errorf("commit %s lacks features that workload %s needs: choose another workload", from[0], t.work.Name)
+		return errors.New("the previous release is built without faults inside a node: omit those nemeses")
+	case t.work.NoUpgrade:
+		return fmt.Errorf("workload %s does not run during an upgrade: choose another workload", t.work.Name)
 	}
-	t.Note("building the binary of commit %s", from[0])
-	binary, err := faultclient.Older(ctx, from[0])
+	t.Note("building the binary of commit %s", nemesis.PreviousRelease)
+	binary, err := faultclient.Older(ctx, nemesis.PreviousRelease)
 	if err != nil {
 		return fmt.Errorf("cannot build the older release: %w", err)
 	}
 	t.older = []string{binary}
 	return nil
-}
-
-// hasFeaturesOf reports whether a release is the same as another, or later. It is false if first is "".
-func hasFeaturesOf(release, first string) bool {
-	releases := nemesis.Releases()
-	at := slices.Index(releases, first)
-	return at >= 0 && slices.Contains(releases[at:], release)
 }

@@ -19,7 +19,7 @@ func (s *Site) Observe(calls *history.Recorder) (closeAll func() error, err erro
 	switch {
 	case s.proxy != nil: // the site has no other entrance
 		routes = []observer.Route{s.proxyRoute(s.proxy)}
-	case s.cfg.OlderCommand != nil: // the first releases support neither relays nor proxies
+	case s.cfg.OlderCommand != nil: // see newProxy
 		routes = []observer.Route{s.directRoute()}
 	default:
 		if own, err = s.newProxy(); err != nil {
@@ -31,10 +31,9 @@ func (s *Site) Observe(calls *history.Recorder) (closeAll func() error, err erro
 		}
 	}
 	s.Observer, err = observer.New(observer.Config{
-		Routes:    routes,
-		Control:   s.quietClient(s.Addresses(), nil),
-		NoStreams: s.cfg.OlderCommand != nil,
-		History:   calls,
+		Routes:  routes,
+		Control: s.quietClient(s.Addresses(), nil),
+		History: calls,
 	})
 	if err != nil {
 		return nil, errors.Join(err, own.close())

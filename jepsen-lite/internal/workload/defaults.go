@@ -23,14 +23,14 @@ import (
 
 func init() {
 	register(Workload{
-		Name:   "defaults",
-		About:  "tasks of up to 14 s on workers with the SDK's default settings, for deploys and misconfigured machines",
-		Recent: true,
-		Units:  func(dir string) []sdk.Registrable { return []sdk.Registrable{breakableTask(dir)} },
-		Worker: func(c *sdk.WorkerConfig) { *c = sdk.WorkerConfig{Name: c.Name, Logger: c.Logger} },
-		Run:    runDefaults,
-		Settle: settleWorkers,
-		Check:  func(*evidence.Evidence) []evidence.Verdict { return nil }, // its nemeses check their own invariants
+		Name:      "defaults",
+		About:     "tasks of up to 14 s on workers with the SDK's default settings, for deploys and misconfigured machines",
+		NoUpgrade: true,
+		Units:     func(dir string) []sdk.Registrable { return []sdk.Registrable{breakableTask(dir)} },
+		Worker:    func(c *sdk.WorkerConfig) { *c = sdk.WorkerConfig{Name: c.Name, Logger: c.Logger} },
+		Run:       runDefaults,
+		Settle:    settleWorkers,
+		Check:     func(*evidence.Evidence) []evidence.Verdict { return nil }, // its nemeses check their own invariants
 	})
 }
 

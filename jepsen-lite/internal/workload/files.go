@@ -50,7 +50,6 @@ func init() {
 		Settle: settleFiles,
 		Check:  checkMapReduce,
 		Weak:   weakFiles,
-		Recent: true, From: "ea29e96",
 	})
 }
 

@@ -81,7 +81,6 @@ func init() {
 		Run:    runFunctions,
 		Settle: settleFunctions,
 		Check:  checkFunctions,
-		Recent: true, From: "ea29e96",
 	})
 }
 

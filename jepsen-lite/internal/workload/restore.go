@@ -22,14 +22,14 @@ var fenceTask = sdk.NewTask("chaos.fence", func(ctx context.Context, _ string) (
 
 func init() {
 	register(Workload{
-		Name:   "restore",
-		About:  "backups are taken under load, and the last one is restored into a second cluster",
-		Units:  func(string) []sdk.Registrable { return []sdk.Registrable{fenceTask} },
-		Run:    runRestore,
-		Settle: settleRestore,
-		Check:  checkRestore,
-		Weak:   weakRestore,
-		Recent: true,
+		Name:      "restore",
+		About:     "backups are taken under load, and the last one is restored into a second cluster",
+		Units:     func(string) []sdk.Registrable { return []sdk.Registrable{fenceTask} },
+		Run:       runRestore,
+		Settle:    settleRestore,
+		Check:     checkRestore,
+		Weak:      weakRestore,
+		NoUpgrade: true,
 	})
 }
 

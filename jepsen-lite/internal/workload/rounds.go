@@ -78,13 +78,13 @@ type added struct {
 
 func init() {
 	register(Workload{
-		Name:   "rounds",
-		About:  "continue-as-new jobs with dynamic steps, child jobs and races in every run; some are paused and resumed",
-		Units:  func(string) []sdk.Registrable { return []sdk.Registrable{rounds, addOne} },
-		Run:    runRounds,
-		Settle: settleRounds,
-		Check:  checkRounds,
-		Recent: true,
+		Name:      "rounds",
+		About:     "continue-as-new jobs with dynamic steps, child jobs and races in every run; some are paused and resumed",
+		Units:     func(string) []sdk.Registrable { return []sdk.Registrable{rounds, addOne} },
+		Run:       runRounds,
+		Settle:    settleRounds,
+		Check:     checkRounds,
+		NoUpgrade: true,
 	})
 }
 

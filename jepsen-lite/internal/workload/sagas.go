@@ -28,14 +28,14 @@ const maxOrderRuns = 3
 
 func init() {
 	register(Workload{
-		Name:   "sagas",
-		About:  "nested sagas with maps and a race that fail, are canceled and are retried; their effects must balance",
-		Units:  sagaUnits,
-		Run:    runSagas,
-		Settle: settleSagas,
-		Check:  checkSagas,
-		Weak:   weakSagas,
-		Recent: true,
+		Name:      "sagas",
+		About:     "nested sagas with maps and a race that fail, are canceled and are retried; their effects must balance",
+		Units:     sagaUnits,
+		Run:       runSagas,
+		Settle:    settleSagas,
+		Check:     checkSagas,
+		Weak:      weakSagas,
+		NoUpgrade: true,
 	})
 }
 

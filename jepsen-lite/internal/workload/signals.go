@@ -46,13 +46,13 @@ var (
 
 func init() {
 	register(Workload{
-		Name:   "signals",
-		About:  "jobs that wait for three signals, sent by job ID or by subject; some arrive early, and some twice",
-		Units:  func(string) []sdk.Registrable { return []sdk.Registrable{listener} },
-		Run:    runSignals,
-		Settle: settleSignals,
-		Check:  checkSignals,
-		Recent: true,
+		Name:      "signals",
+		About:     "jobs that wait for three signals, sent by job ID or by subject; some arrive early, and some twice",
+		Units:     func(string) []sdk.Registrable { return []sdk.Registrable{listener} },
+		Run:       runSignals,
+		Settle:    settleSignals,
+		Check:     checkSignals,
+		NoUpgrade: true,
 	})
 }
 

@@ -21,7 +21,7 @@ import (
 
 func init() {
 	w := workersWorkload
-	w.Recent, w.Run, w.Settle, w.Check, w.Weak = true, runWorkers, settleWorkers, checkWorkers, weakWorkers
+	w.NoUpgrade, w.Run, w.Settle, w.Check, w.Weak = true, runWorkers, settleWorkers, checkWorkers, weakWorkers
 	register(w)
 }
 

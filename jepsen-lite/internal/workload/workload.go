@@ -30,10 +30,8 @@ type Workload struct {
 	Spares int
 	// Moves is set if the workload itself changes the leader.
 	Moves bool
-	// Recent is set if it needs features that older releases lack.
-	Recent bool
-	// From names the first release, by its commit, that has those features and so can be upgraded under it.
-	From string
+	// NoUpgrade is set if it does not run under the upgrade nemesis.
+	NoUpgrade bool
 	// OwnOnly is set if the workers of older releases lack its tasks.
 	OwnOnly bool
 	// NodeArgs are additional flags for the nodes.
