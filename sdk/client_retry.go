@@ -15,11 +15,9 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
-	"github.com/fanfold/fanfold/sdk/internal/warn"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
@@ -226,15 +224,6 @@ func (c *Client) classify(base string, err error) verdict {
 		case "OUTCOME_UNKNOWN":
 			c.router.Forget(base)
 			return verdict{err: err, unknown: true}
-		case "UNAUTHENTICATED":
-			// Another node serves the call, if the rejected certificate is that of a forwarding
-			// node.
-			if api.subcode == subcode.NodeRemoved {
-				warn.Once(c.log, api.Message, "fanfold: a call came from a removed node, and is retried: "+
-					"remove that node from the addresses, and do not use its certificate", "error", err)
-				c.router.Forget(base)
-				return verdict{err: err}
-			}
 		}
 		return verdict{err: err, final: true}
 	}
@@ -269,10 +258,10 @@ func (c *Client) classify(base string, err error) verdict {
 }
 
 // isDenied reports whether the error of a call means that the cluster rejects the client's
-// credentials. A call that a removed node has forwarded until its deadline matches ErrDenied too.
+// credentials.
 func isDenied(err error) bool {
 	api, ok := errors.AsType[*APIError](err)
-	return ok && api.kind == ErrDenied && api.subcode != subcode.NodeRemoved
+	return ok && api.kind == ErrDenied
 }
 
 // backoff is exponential backoff with jitter. After the nth failure it waits a random fraction of 5

@@ -338,10 +338,10 @@ func TestAwait_EndsAlthoughItsResultIsLost(t *testing.T) {
 	}
 }
 
-// A leader of 0.8 gives this error to the applications whose calls a removed node has forwarded.
+// A leader gives this error to the applications whose calls a removed node has forwarded.
 func removedForwarder() error {
-	return refusal(connect.CodeUnauthenticated, &apiv1.ErrorInfo{
-		Code: "UNAUTHENTICATED", Subcode: "NODE_REMOVED", Message: "node n2 was removed from the cluster",
+	return refusal(connect.CodeUnavailable, &apiv1.ErrorInfo{
+		Code: "NO_LEADER", RetryAfterMs: 100, Message: "node n2, which forwarded this call, is no longer a member",
 	})
 }
 

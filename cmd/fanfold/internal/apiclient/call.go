@@ -122,8 +122,7 @@ func (c *Client) retry(ctx context.Context, do func(address string) (progress bo
 		if err == nil && leader == "" {
 			c.preferred.Store(int64(position) + 1)
 		}
-		retriable := transient(err) || c.viaRemovedNode(err)
-		if err == nil || !retriable || ctx.Err() != nil {
+		if err == nil || !transient(err) || ctx.Err() != nil {
 			return c.explain(ctx, err)
 		}
 		info, busy := wire.ErrorInfo(err), wire.BusyOf(err)

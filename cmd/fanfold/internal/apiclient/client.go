@@ -44,7 +44,6 @@ type Client struct {
 	addresses []string
 	secure    bool // all addresses use TLS with the cluster's certificates
 	hasSecret bool // those come from the cluster's secret
-	isNode    bool // the client presents the certificate of a node
 	http      *wire.Heeding
 	retryFor  time.Duration // retryTimeout, except in tests
 	nodes     sync.Map      // API stubs, by address
@@ -68,11 +67,7 @@ func NewSecure(addresses []string, folder *certs.Folder, token string) *Client {
 	if folder == nil {
 		return newClient(addresses, nil, token)
 	}
-	c := newClient(addresses, folder.Dialed, token)
-	if cert := folder.Current().Cert; cert != nil {
-		c.isNode = certs.Of(cert.Leaf).Role == certs.Node
-	}
-	return c
+	return newClient(addresses, folder.Dialed, token)
 }
 
 // NewOperator is New for a command that has the cluster's secret, and so needs no token.

@@ -290,18 +290,3 @@ func TestCall_ATimeoutThatTheNodeReportsFirstIsSeenInTheContext(t *testing.T) {
 		t.Errorf("the call returned %v, and the context %v", err, ctx.Err())
 	}
 }
-
-// A leader of 0.8 rejects the call because of the node that has forwarded it.
-func TestCall_LeavesARemovedNode(t *testing.T) {
-	rejected := connect.NewError(connect.CodeUnauthenticated, errors.New("removed"))
-	detail, err := connect.NewErrorDetail(&apiv1.ErrorInfo{Code: "UNAUTHENTICATED", Subcode: "NODE_REMOVED"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	rejected.AddDetail(detail)
-	removed := serve(t, &node{answer: func(int) error { return rejected }})
-	member := serve(t, &node{})
-	if got, err := getJob(New([]string{removed.address, member.address})); err != nil || got != member.address {
-		t.Errorf("answered by %q, %v; want %q", got, err, member.address)
-	}
-}

@@ -35,13 +35,6 @@ func transient(err error) bool {
 	return errors.As(err, &failed) && (failed.Code() == connect.CodeUnavailable || !connect.IsWireError(err))
 }
 
-// viaRemovedNode reports whether a leader has rejected the certificate of the removed node that
-// forwarded a call. Another node will serve it, unless the rejected certificate is the client's own.
-func (c *Client) viaRemovedNode(err error) bool {
-	info := wire.ErrorInfo(err)
-	return info.GetCode() == "UNAUTHENTICATED" && info.GetSubcode() == subcode.NodeRemoved && !c.isNode
-}
-
 // invalidUTF8 reports whether a request could not be sent because one of its strings is not UTF-8.
 func invalidUTF8(err error) bool {
 	var wrong interface{ InvalidUTF8() bool }
