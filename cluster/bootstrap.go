@@ -14,10 +14,10 @@ import (
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/authprobe"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/replica"
-	"github.com/fanfold/fanfold/cluster/internal/tokenprobe"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/cluster/secret"
 	"github.com/fanfold/fanfold/cluster/statusview"
@@ -172,7 +172,7 @@ func lacksCredential(err error) bool {
 // may still be rolled back.
 func (n *Node) prepareJoin(ctx context.Context, through string) (joined bool, err error) {
 	// The log may deliver years of jobs before the first token, so ask before it starts.
-	if !n.cfg.hasSecret() && n.askForTokens(ctx, through) == tokenprobe.Exist {
+	if !n.cfg.hasSecret() && n.askForTokens(ctx, through) == authprobe.Exist {
 		n.noteTokens(true)
 	}
 	raftAddress := cmp.Or(n.cfg.RaftAdvertise, n.cfg.APIAdvertise)

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/capacity"
+	"github.com/fanfold/fanfold/cluster/internal/resourcelimit"
 )
 
 // request sends an HTTP/1.1 request on a new connection, without the last missing bytes of its body.
@@ -46,12 +46,12 @@ func response(conn net.Conn) string {
 
 func TestCapacity_APlanStaysWithinTheOpenFiles(t *testing.T) {
 	for files := 128; files < 1<<21; files += files / 7 {
-		p := capacity.NewPlan(uint64(files), 0)
+		p := resourcelimit.NewPlan(uint64(files), 0)
 		if sum := 64 + 2*p.Tables + p.Deliveries + p.Handshakes + p.Connections; sum > files || p.Streams < 8 || p.Streams*2 > p.Connections {
 			t.Errorf("%d files: %+v", files, p)
 		}
 	}
-	if got := capacity.NewPlan(65536, 0).Streams; got != 31_096 {
+	if got := resourcelimit.NewPlan(65536, 0).Streams; got != 31_096 {
 		t.Errorf("%d streams, which is not what the manual says", got)
 	}
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/internal/api"
-	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/resourcelimit"
 	"github.com/fanfold/fanfold/cluster/internal/sso"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/cluster/tzdata"
@@ -356,7 +356,7 @@ func checkAddress(address string) error {
 }
 
 // plan divides the node's file descriptors and memory.
-func (c *Config) plan() capacity.Plan { return capacity.NewPlan(c.OpenFiles, c.MemoryBytes) }
+func (c *Config) plan() resourcelimit.Plan { return resourcelimit.NewPlan(c.OpenFiles, c.MemoryBytes) }
 
 // peer returns this node's own entry in Peers.
 func (c *Config) peer() (Peer, bool) {

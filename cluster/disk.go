@@ -6,11 +6,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/internal/api"
-	"github.com/fanfold/fanfold/cluster/internal/diskspace"
+	"github.com/fanfold/fanfold/cluster/internal/diskpressure"
 )
 
 func (n *Node) openDiskMonitor() {
-	n.disk = diskspace.Open(diskspace.Config{
+	n.disk = diskpressure.Open(diskpressure.Config{
 		NodeID: n.cfg.NodeID, FS: n.cfg.FS, DataDir: n.cfg.DataDir, Logger: n.logger, Ballast: n.cfg.Ballast,
 		Reclaim: n.cfg.Reliable == nil, // a test may sleep for years of virtual time
 	}, diskHost{n})
@@ -32,7 +32,7 @@ func (h diskHost) Servers() (servers []raft.Server, running bool) {
 	return servers, true
 }
 
-func (h diskHost) PeerDisk(id string) (diskspace.Report, bool) {
+func (h diskHost) PeerDisk(id string) (diskpressure.Report, bool) {
 	peer, fresh := h.peers.get(id)
 	return peer.disk, fresh
 }

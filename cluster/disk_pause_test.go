@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/fanfold/fanfold/cluster/atomicfile"
-	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/diskwatchdog"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
@@ -100,12 +100,12 @@ func TestBallast_IsDeletedOnlyOnAFullDisk(t *testing.T) {
 			free.Store(freeMiB)
 			w.startGauged(free, "n1")
 			disk := w.leader("n1").disk
-			if err := errors.Join(atomicfile.WriteFile(disk, "/data", diskguard.BallastFile, []byte("x")), w.stop("n1")); err != nil {
+			if err := errors.Join(atomicfile.WriteFile(disk, "/data", diskwatchdog.BallastFile, []byte("x")), w.stop("n1")); err != nil {
 				t.Fatal(err)
 			}
 			w.startGauged(free, "n1")
 			w.leader("n1")
-			if _, err := disk.Stat("/data/" + diskguard.BallastFile); (err == nil) != (freeMiB == 200) {
+			if _, err := disk.Stat("/data/" + diskwatchdog.BallastFile); (err == nil) != (freeMiB == 200) {
 				t.Errorf("after a start with %d MiB free, the ballast: %v", freeMiB, err)
 			}
 			if err := w.stop("n1"); err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/oklog/ulid/v2"
 
-	"github.com/fanfold/fanfold/cluster/internal/diskspace"
+	"github.com/fanfold/fanfold/cluster/internal/diskpressure"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
@@ -52,7 +52,7 @@ func TestIntake_EndsBeforeTheDisksOfMostNodesAreFull(t *testing.T) {
 				if r := submit(fsm.JobID(ulid.Make())); r == nil {
 					t.Errorf("submissions resume while %v may still be reclaiming space", step.full)
 				}
-				time.Sleep(diskspace.ReclaimTime + 2*peerPollInterval)
+				time.Sleep(diskpressure.ReclaimTime + 2*peerPollInterval)
 			}
 			if r := submit(first); r != nil {
 				t.Errorf("with full disks of %v a repeated submission is answered with %v", step.full, r)

@@ -20,48 +20,48 @@
 //
 // Subdirectories:
 //
-//	atomicfile              file writes that survive a power failure
-//	authority               the certificate authority for mutual TLS
-//	backup                  the format of backup files
-//	secret                  the CA and the backup key that derive from a cluster's secret
-//	statusview              summaries and health checks that the command line and the dashboard show
-//	tzdata                  the rules of time zones
+//	atomicfile               file writes that survive a power failure
+//	authority                the certificate authority for mutual TLS
+//	backup                   the format of backup files
+//	secret                   the CA and the backup key that derive from a cluster's secret
+//	statusview               summaries and health checks that the command line and the dashboard show
+//	tzdata                   the rules of time zones
 //
-//	internal/api            the API that a node serves
-//	internal/bulk           selection of the jobs of bulk operations
-//	internal/capacity       shares of file descriptors and memory
-//	internal/conndrain      closing of API connections without failing a call
-//	internal/dashboard      the web UI
-//	internal/datadir        the files of the data directory
-//	internal/diskguard      detection of stalled and full disks
-//	internal/diskspace      backpressure when disks fill up, reclaiming space, and the ballast
-//	internal/exit           a node's exit codes
-//	internal/foreigncluster finding other clusters at the addresses of a node's peers
-//	internal/hashrange      the order of the key ranges that state checks compare
-//	internal/httpapi        the plain HTTP API under /v1/
-//	internal/humanize       formatting of numbers, sizes and durations
-//	internal/inputmatch     tests of a job's input against a filter
-//	internal/jobindex       in-memory indexes for listing, counting and searching jobs
-//	internal/jobtrace       the additional reads of the dashboard's job page
-//	internal/logstore       Raft's log and stable stores, with checksums
-//	internal/metrichistory  30 days of throughput, failures and latency
-//	internal/metrics        Prometheus metrics
-//	internal/notices        the map-reduce notices of a job and its descendants
-//	internal/offline        tools for the data directory of a stopped node
-//	internal/openapi        the OpenAPI document
-//	internal/operatortest   a test workload that acts as a cluster's operator
-//	internal/problems       what needs attention in a namespace
-//	internal/raftadapter    additions to hashicorp/raft: read index, reachability, logging
-//	internal/replica        Raft's FSM and snapshots; the state directory is the snapshot
-//	internal/reqlimit       limits on a request's cost before its handler runs
-//	internal/restorewindow  the time until which the continuous backup has everything
-//	internal/retrywarning   which warning a bulk dry run shows
-//	internal/sso            single sign-on for the dashboard
-//	internal/strictjson     strict JSON for requests that are written by hand
-//	internal/tokenprobe     asking another node whether its cluster has tokens
-//	internal/transport      Raft connections, and TLS on both ports
-//	internal/wal            Raft's write-ahead log
-//	internal/webhooksender  outgoing webhooks
+//	internal/api             the API that a node serves
+//	internal/authprobe       asking another node whether its cluster has tokens
+//	internal/bulk            selection of the jobs of bulk operations
+//	internal/bulkwarning     which warning a bulk dry run shows
+//	internal/connrecycle     closing of API connections without failing a call
+//	internal/dashboard       the web UI
+//	internal/datadir         the files of the data directory
+//	internal/datanotices     the map-reduce notices of a job and its descendants
+//	internal/diskpressure    backpressure when disks fill up, reclaiming space, and the ballast
+//	internal/diskwatchdog    detection of stalled and full disks
+//	internal/exit            a node's exit codes
+//	internal/foreigncluster  finding other clusters at the addresses of a node's peers
+//	internal/httpapi         the plain HTTP API under /v1/
+//	internal/humanize        formatting of numbers, sizes and durations
+//	internal/inputmatch      tests of a job's input against a filter
+//	internal/jobdetail       the additional reads of the dashboard's job page
+//	internal/jobindex        in-memory indexes for listing, counting and searching jobs
+//	internal/logstore        Raft's log and stable stores, with checksums
+//	internal/metrichistory   30 days of throughput, failures and latency
+//	internal/metrics         Prometheus metrics
+//	internal/offline         tools for the data directory of a stopped node
+//	internal/openapi         the OpenAPI document
+//	internal/operatortest    a test workload that acts as a cluster's operator
+//	internal/problems        what needs attention in a namespace
+//	internal/raftadapter     additions to hashicorp/raft: read index, reachability, logging
+//	internal/replica         Raft's FSM and snapshots; the state directory is the snapshot
+//	internal/reqlimit        limits on a request's cost before its handler runs
+//	internal/resourcelimit   shares of file descriptors and memory
+//	internal/restorewindow   the time until which the continuous backup has everything
+//	internal/sso             single sign-on for the dashboard
+//	internal/statecheckrange the order of the key ranges that state checks compare
+//	internal/strictjson      strict JSON for requests that are written by hand
+//	internal/transport       Raft connections, and TLS on both ports
+//	internal/wal             Raft's write-ahead log
+//	internal/webhooksender   outgoing webhooks
 //
 // Invariants:
 //

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/cluster/atomicfile"
-	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/diskwatchdog"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 )
@@ -89,7 +89,7 @@ func (n *Node) fail(code int, reason string) {
 	}
 	defer close(n.exited)
 	// Logging may block, because whatever reads the output may be stuck on the stalled disk.
-	diskguard.BestEffort(func() { n.logger.Error("node is stopping", "code", code, "reason", failure.Reason) })
+	diskwatchdog.BestEffort(func() { n.logger.Error("node is stopping", "code", code, "reason", failure.Reason) })
 	if n.cfg.OnFatal != nil {
 		n.cfg.OnFatal(failure)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/atomicfile"
-	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/diskwatchdog"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/cluster/internal/wal"
@@ -94,7 +94,7 @@ func TestWatchdog_ItsLastWordsDoNotHoldIt(t *testing.T) {
 		logger := slog.New(unreadLog{slog.DiscardHandler, free})
 		exits := make(chan int, 1)
 		n := &Node{logger: logger, cfg: Config{Exit: func(code int) { exits <- code }}, stop: func(error) {}, exited: make(chan struct{})}
-		n.watch = diskguard.NewWatchdog(10*time.Second, logger, n.fail)
+		n.watch = diskwatchdog.NewWatchdog(10*time.Second, logger, n.fail)
 		ctx, cancel := context.WithCancel(t.Context())
 		go n.watch.Run(ctx)
 		end := n.watch.Begin("append to the log", ExitLogStore)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/diskwatchdog"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
@@ -114,7 +114,7 @@ func (c *Config) checkForeignSmallFiles(used bool) error {
 	return cmp.Or(
 		err,
 		check(historyFile+atomicfile.TemporarySuffix, ifUsed),
-		checkOptional(diskguard.BallastFile, ifUsed),
+		checkOptional(diskwatchdog.BallastFile, ifUsed),
 		check(datadir.IdentityFile+atomicfile.TemporarySuffix, datadir.IsPartOfIdentity),
 		check(datadir.OverridesFile+atomicfile.TemporarySuffix, ifUsed),
 		check(datadir.OverridesFile, func([]byte) bool {

@@ -20,7 +20,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/diskwatchdog"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 )
@@ -325,11 +325,11 @@ func TestBallast_DoesNotFollowALink(t *testing.T) {
 	dir := t.TempDir()
 	files := filesNamed("video.mp4")
 	files.plant(t, vfs.Default, dir)
-	symlink(t, "video.mp4", filepath.Join(dir, diskguard.BallastFile))
-	if err := diskguard.GrowBallast(dir, 4096, 4096); err == nil {
+	symlink(t, "video.mp4", filepath.Join(dir, diskwatchdog.BallastFile))
+	if err := diskwatchdog.GrowBallast(dir, 4096, 4096); err == nil {
 		t.Error("the ballast grew")
 	}
-	if size, err := diskguard.RemoveBallast(vfs.Default, dir); size != 0 || err != nil {
+	if size, err := diskwatchdog.RemoveBallast(vfs.Default, dir); size != 0 || err != nil {
 		t.Errorf("deleted %d bytes (%v)", size, err)
 	}
 	files.check(t, vfs.Default, dir)

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/internal/bulk"
-	"github.com/fanfold/fanfold/cluster/internal/diskspace"
+	"github.com/fanfold/fanfold/cluster/internal/diskpressure"
 	"github.com/fanfold/fanfold/cluster/internal/webhooksender"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -93,7 +93,7 @@ func (i *instance) runEngine(ctx context.Context) error {
 // serve runs an engine and the leader's background work.
 func (i *instance) serve(ctx context.Context, term uint64) error {
 	n := i.node
-	pauser := diskspace.Pauser{Log: termLog{i.log, term}, Monitor: n.disk}
+	pauser := diskpressure.Pauser{Log: termLog{i.log, term}, Monitor: n.disk}
 	e, err := engine.New(engine.Config{
 		Log: pauser, Machine: n.replica.Machine(), Logger: n.logger, Time: n.clock, Reliable: n.cfg.Reliable,
 		Intake: n.disk.RejectNewJobs, ResultIntake: n.disk.RejectResult,

@@ -17,11 +17,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/cluster/internal/api"
-	"github.com/fanfold/fanfold/cluster/internal/capacity"
-	"github.com/fanfold/fanfold/cluster/internal/conndrain"
+	"github.com/fanfold/fanfold/cluster/internal/connrecycle"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/raftadapter"
+	"github.com/fanfold/fanfold/cluster/internal/resourcelimit"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
@@ -146,7 +146,7 @@ func (n *Node) newServer(handler http.Handler) *http.Server {
 	}
 	server := newHTTPServer(n.handover.countPolls(handler))
 	server.ErrorLog = slog.NewLogLogger(n.logger.Handler(), slog.LevelWarn)
-	n.connections = capacity.NewConnections(n.cfg.plan())
+	n.connections = resourcelimit.NewConnections(n.cfg.plan())
 	server.ConnState = n.connections.ConnState
 	if n.secure == nil {
 		return server
@@ -249,8 +249,8 @@ func (n *Node) serveAPI(ctx context.Context) error {
 
 // startDrainer makes clients verify this node again when it drops a secret.
 func (n *Node) startDrainer(ctx context.Context) (stop func()) {
-	policy := conndrain.Policy{Drain: n.secure.MayTrustDroppedSecret, Replace: n.secure.NeedsOlderSecret}
-	drainer := conndrain.Attach(n.server, policy)
+	policy := connrecycle.Policy{Drain: n.secure.MayTrustDroppedSecret, Replace: n.secure.NeedsOlderSecret}
+	drainer := connrecycle.Attach(n.server, policy)
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { drainer.Run(ctx) })

@@ -16,17 +16,17 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/cluster/internal/api"
-	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/cluster/internal/dashboard"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/diskguard"
-	"github.com/fanfold/fanfold/cluster/internal/diskspace"
+	"github.com/fanfold/fanfold/cluster/internal/diskpressure"
+	"github.com/fanfold/fanfold/cluster/internal/diskwatchdog"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
 	"github.com/fanfold/fanfold/cluster/internal/metrics"
 	"github.com/fanfold/fanfold/cluster/internal/problems"
 	"github.com/fanfold/fanfold/cluster/internal/replica"
+	"github.com/fanfold/fanfold/cluster/internal/resourcelimit"
 	"github.com/fanfold/fanfold/cluster/internal/restorewindow"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/engine"
@@ -47,12 +47,12 @@ type Node struct {
 	timedLog      *logstore.TimedLog
 	latencies     *metrics.Latencies
 	stable        *logstore.GuardedStable
-	watch         *diskguard.Watchdog
+	watch         *diskwatchdog.Watchdog
 	api           net.Listener
 	server        *http.Server
-	connections   *capacity.Connections // of the API port
-	streams       *capacity.Streams
-	memory        *capacity.Memory
+	connections   *resourcelimit.Connections // of the API port
+	streams       *resourcelimit.Streams
+	memory        *resourcelimit.Memory
 	http          *http.Client // for this node's own calls; adds its token
 	forwarding    *http.Client // for calls on behalf of others; shares the connections of http
 	tokens        *tokenNote
@@ -65,7 +65,7 @@ type Node struct {
 	progress      applyProgress
 	timeline      timeline
 	handover      handover
-	disk          *diskspace.Monitor
+	disk          *diskpressure.Monitor
 	lagging       atomic.Bool   // see unreadyLag
 	caughtUp      atomic.Bool   // this node has caught up with the leader since it started
 	backupActive  atomic.Bool   // a continuous backup has read from this node
@@ -137,8 +137,8 @@ func Open(cfg Config) (*Node, error) {
 		membershipLock: make(chan struct{}, 1),
 		bootstrapDone:  make(chan struct{}),
 		writesPending:  make(chan struct{}, 1),
-		streams:        capacity.NewStreams(cfg.plan()),
-		memory:         capacity.NewMemory(cfg.plan()),
+		streams:        resourcelimit.NewStreams(cfg.plan()),
+		memory:         resourcelimit.NewMemory(cfg.plan()),
 		peerClosed:     make(chan struct{}, 1),
 		tokens:         newTokenNote(cfg),
 		exited:         make(chan struct{}),
@@ -148,7 +148,7 @@ func Open(cfg Config) (*Node, error) {
 	n.trackDials()
 	n.stopped, n.stop = context.WithCancelCause(context.Background())
 	n.clock = engine.NewClock(engine.ClockConfig{Wall: cfg.Now, Others: n.otherClocks, Logger: n.logger})
-	n.watch = diskguard.NewWatchdog(cfg.StallTimeout, n.logger, n.fail)
+	n.watch = diskwatchdog.NewWatchdog(cfg.StallTimeout, n.logger, n.fail)
 	if err := n.open(); err != nil {
 		return nil, errors.Join(n.exitIfCorrupt(err), n.closeAll())
 	}

@@ -10,7 +10,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/diskspace"
+	"github.com/fanfold/fanfold/cluster/internal/diskpressure"
 	"github.com/fanfold/fanfold/cluster/internal/restorewindow"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
@@ -33,7 +33,7 @@ type peerStatus struct {
 	lag        time.Duration // when it was asked; see lag.go
 	leader     string        // the ID of the leader that it knows, or ""
 	hearsUs    bool          // it has a recent status of this node
-	disk       diskspace.Report
+	disk       diskpressure.Report
 	maxVersion uint32 // newest cluster version that its binary supports; 1 if it reports none
 	// leaderless counts its consecutive statuses without a leader in term.
 	leaderless int
@@ -246,7 +246,7 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 	n.restorable.Add(restorewindow.Report{UntilMS: p.GetRestorableUntilMs(), BrokenMS: p.GetBackupBrokenMs()}, n.now())
 	peer := peerStatus{
 		id: s.GetNodeId(), applied: s.GetAppliedIndex(), maxVersion: max(1, s.GetNewestVersion()),
-		disk: diskspace.Report{Low: s.GetDiskFull()}, at: time.Now(),
+		disk: diskpressure.Report{Low: s.GetDiskFull()}, at: time.Now(),
 	}
 	applied, _ := n.replica.Machine().Applied()
 	peer.lead = int64(peer.applied) - int64(applied)
@@ -255,7 +255,7 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 	peer.term = s.GetTerm()
 	peer.hearsUs = peerReport{ClusterStatusResponse: s}.entryOf(n.cfg.NodeID).GetAppliedIndex() != 0
 	if d := s.GetDisk(); d.GetReservedBytes() > 0 {
-		peer.disk.Sample = &diskspace.Sample{Free: d.GetFreeBytes(), Reserve: d.GetReservedBytes(), Written: written}
+		peer.disk.Sample = &diskpressure.Sample{Free: d.GetFreeBytes(), Reserve: d.GetReservedBytes(), Written: written}
 	}
 	peer.diverged, peer.slowDisk = s.GetDivergedIndex() != 0, s.GetDisk().GetSlow()
 	peer.roundTrip = peer.at.Sub(asked)

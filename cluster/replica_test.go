@@ -25,7 +25,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/diskwatchdog"
 	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -338,7 +338,7 @@ func openFailingReplica(t *testing.T, fs vfs.FS, fail func(code int, reason stri
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := replica.Open(dir, fsm.Options{Logger: testLogger()}, testLogger(), diskguard.NewWatchdog(time.Hour, testLogger(), nil), fail)
+	r, err := replica.Open(dir, fsm.Options{Logger: testLogger()}, testLogger(), diskwatchdog.NewWatchdog(time.Hour, testLogger(), nil), fail)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -425,7 +425,7 @@ func TestApply_AnEntryIsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var end atomic.Pointer[ExitError]
 		fail := func(code int, reason string) { end.CompareAndSwap(nil, &ExitError{Code: code, Reason: reason}) }
-		watch := diskguard.NewWatchdog(10*time.Second, testLogger(), fail)
+		watch := diskwatchdog.NewWatchdog(10*time.Second, testLogger(), fail)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go watch.Run(ctx)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/hashrange"
+	"github.com/fanfold/fanfold/cluster/internal/statecheckrange"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -52,9 +52,9 @@ type stateChecks struct {
 	diverged chan struct{} // capacity 1: this node was just found to have diverged
 
 	mu       sync.Mutex
-	cursors  hashrange.Cursors // every node tracks them, so a new leader continues the pass
-	verified uint64            // latest index at which this node agreed with a majority
-	disputed uint64            // index of a mismatch that no majority has decided yet; 0 = none
+	cursors  statecheckrange.Cursors // every node tracks them, so a new leader continues the pass
+	verified uint64                  // latest index at which this node agreed with a majority
+	disputed uint64                  // index of a mismatch that no majority has decided yet; 0 = none
 }
 
 func newStateChecks() *stateChecks {

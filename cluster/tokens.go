@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/internal/authprobe"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/tokenprobe"
 )
 
 // tokenNote records that the cluster has had tokens, and that no leader has said otherwise since.
@@ -105,8 +105,8 @@ func (n *Node) mayHaveMissedTokens() bool {
 // answer. Only the leader can say that there are none.
 func (n *Node) probeTokens(ctx context.Context) {
 	if leader, known := n.LeaderAPI(); known {
-		if answer := n.askForTokens(ctx, leader); answer == tokenprobe.Exist || answer == tokenprobe.Absent {
-			n.noteTokens(answer == tokenprobe.Exist)
+		if answer := n.askForTokens(ctx, leader); answer == authprobe.Exist || answer == authprobe.Absent {
+			n.noteTokens(answer == authprobe.Exist)
 			return
 		}
 	}
@@ -120,7 +120,7 @@ func (n *Node) probeTokens(ctx context.Context) {
 	var calls sync.WaitGroup
 	for _, address := range addresses {
 		calls.Go(func() {
-			if n.askForTokens(ctx, address) == tokenprobe.Exist {
+			if n.askForTokens(ctx, address) == authprobe.Exist {
 				n.noteTokens(true)
 			}
 		})
@@ -128,10 +128,10 @@ func (n *Node) probeTokens(ctx context.Context) {
 	calls.Wait()
 }
 
-func (n *Node) askForTokens(ctx context.Context, address string) tokenprobe.Answer {
+func (n *Node) askForTokens(ctx context.Context, address string) authprobe.Answer {
 	ctx, cancel := context.WithTimeout(ctx, quickStatusTimeout)
 	defer cancel()
-	return tokenprobe.Ask(ctx, n.forwarding, address, n.ClusterID())
+	return authprobe.Ask(ctx, n.forwarding, address, n.ClusterID())
 }
 
 // noteTokens sets or clears the note. It is not cleared while the state has tokens, because the

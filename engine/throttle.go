@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fanfold/fanfold/engine/internal/throttle"
+	"github.com/fanfold/fanfold/engine/internal/noisyneighbor"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// The work of noisy namespaces goes into the log in throttled entries, which package throttle calls
+// The work of noisy namespaces goes into the log in throttled entries, which package noisyneighbor calls
 // pieces: small entries of their own between those of the other namespaces (docs/namespaces.md). A
 // share of each entry is not enough, because a command in a full entry waits for all of that entry
 // and for the one before.
@@ -23,28 +23,28 @@ const (
 	// noisyQueueShare divides the queue limit for the submissions of a noisy namespace. With the
 	// whole queue, they would always be overdue.
 	noisyQueueShare = 16
-	// balancedDepth limits the throttled entries in flight; see throttle.Turns.Pipelined.
+	// balancedDepth limits the throttled entries in flight; see noisyneighbor.Turns.Pipelined.
 	balancedDepth = 2
 )
 
-// throttler is the loop's throttling state. Package throttle has the policy.
+// throttler is the loop's throttling state. Package noisyneighbor has the policy.
 type throttler struct {
-	volumes  throttle.Volumes
-	turns    throttle.Turns
+	volumes  noisyneighbor.Volumes
+	turns    noisyneighbor.Turns
 	noisy    int // the number of non-empty noisy lanes
 	inFlight int // the number of throttled entries in flight
 }
 
-func newTurns(cfg Config) throttle.Turns {
+func newTurns(cfg Config) noisyneighbor.Turns {
 	if cfg.StrictThrottling {
-		return throttle.NewTurns()
+		return noisyneighbor.NewTurns()
 	}
-	return throttle.NewBalancedTurns()
+	return noisyneighbor.NewBalancedTurns()
 }
 
-// unitsOf returns the work, in the units of package throttle, of commands with the given encoded size.
+// unitsOf returns the work, in the units of package noisyneighbor, of commands with the given encoded size.
 func unitsOf(cmds []*fsmpb.Command, bytes int) int {
-	units := len(cmds) + bytes/throttle.UnitBytes
+	units := len(cmds) + bytes/noisyneighbor.UnitBytes
 	for _, c := range cmds {
 		units += len(c.GetCompleteItems().GetResults())
 	}
@@ -103,12 +103,12 @@ func (e *Engine) throttledLimit() load {
 		}
 	}
 	full := e.entryLimit()
-	return load{min(max(units/heaviest, 1), full.commands), min(units*throttle.UnitBytes, full.bytes)}
+	return load{min(max(units/heaviest, 1), full.commands), min(units*noisyneighbor.UnitBytes, full.bytes)}
 }
 
 // recordLatency passes the latency of an applied entry to the throttling policy.
 func (e *Engine) recordLatency(en *entry) {
-	back := throttle.Entry{
+	back := noisyneighbor.Entry{
 		Left: en.proposedAt, Back: e.mono(), Alone: en.alone, Work: time.Duration(en.outcome.res.Work.Micros()) * time.Microsecond,
 	}
 	for _, p := range en.parts {

@@ -247,9 +247,3 @@ func (features) Deferrable(c *fsmpb.Command) bool {
 	cmd := commandOf(c)
 	return cmd != nil && cmd.ordering == deferrable
 }
-
-// VersionQuestions is the cluster version from which WriteJournal and CreateLink take questions.
-const VersionQuestions = meta.VersionQuestions
-
-// VersionCanceledCalls is the cluster version from which WriteJournal compensates finished calls.
-const VersionCanceledCalls = meta.VersionCanceledCalls

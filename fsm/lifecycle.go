@@ -26,7 +26,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/tasklog"
 	"github.com/fanfold/fanfold/fsm/internal/tokens"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/unique"
 	"github.com/fanfold/fanfold/fsm/internal/webhooks"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
@@ -322,7 +322,7 @@ func (features) EndUndone(t *txn.Tx, j *job.Job) {
 	submit.StoreOutcomeInKey(t, j)
 	queues.EndUndone(t, j)
 	deadletter.EndUndone(t, j)
-	uncertain.Unindex(t, j)
+	uncertaineffect.Unindex(t, j)
 }
 
 // JobPurged is called before a finished job and all of its data are removed.

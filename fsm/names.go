@@ -14,8 +14,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/logentry"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/internal/namespaces"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/schedules"
@@ -102,8 +102,6 @@ type (
 	JobState = record.JobState
 	// TaskState is the state of a task, and of a step.
 	TaskState = record.TaskState
-	// Move is a legal transition between task states.
-	Move = record.Move
 
 	// ScheduleView is a schedule as users see it.
 	ScheduleView = schedules.ScheduleView
@@ -137,15 +135,15 @@ type (
 	Role = tokens.Role
 
 	// Route identifies a task type in a queue.
-	Route = meter.Route
+	Route = nodestats.Route
 	// Reading is a snapshot of this replica's task statistics.
 	Reading = txn.MeterReading
 	// Sample holds the statistics of one route for one interval.
-	Sample = meter.Sample
+	Sample = nodestats.Sample
 	// ErrorGroup identifies a group of errors in a namespace.
-	ErrorGroup = meter.ErrorGroup
+	ErrorGroup = nodestats.ErrorGroup
 	// Histogram counts durations.
-	Histogram = meter.Histogram
+	Histogram = nodestats.Histogram
 	// Arrival is a live session that has declared a worker version.
 	Arrival = txn.VersionedWorker
 	// Feed lists the jobs that have changed.
@@ -188,8 +186,6 @@ type (
 	JobView = view.JobView
 	// TaskError is an error and the task that returned it.
 	TaskError = view.TaskError
-	// Compensation is the state of a job's compensation.
-	Compensation = job.Compensation
 	// HaltView describes why and where a job is paused.
 	HaltView = view.HaltView
 	// StepView is a step of a job as users see it.
@@ -240,25 +236,15 @@ const (
 	CodeOverBudget    = refusal.CodeOverBudget
 	SaveMax           = worker.MaxCheckpointBytes
 	ChunkBytes        = job.ChunkBytes
-	VersionConnected  = meta.VersionConnected
-	VersionStartJob   = meta.VersionStartJob
 	VersionManageJobs = meta.VersionManageJobs
-	VersionSignals    = meta.VersionSignals
-	VersionTokens     = meta.VersionTokens
 	VersionBounds     = meta.VersionBounds
 	VersionAudit      = meta.VersionAudit
-	VersionNamespaces = meta.VersionNamespaces
-	VersionRangeHash  = meta.VersionRangeHash
 	// VersionDiskPause is the version from which SetDiskPause may be proposed.
 	VersionDiskPause = meta.VersionDiskPause
-	// VersionFamilyRetry is the version from which a redrive can retry top-level jobs.
-	VersionFamilyRetry = meta.VersionFamilyRetry
 
 	// VersionSilence is the version from which DetachSessions, SetConnected.silent_ms and the reasons
 	// of ReleaseTask may be proposed.
-	VersionSilence  = meta.VersionSilence
-	VersionAccounts = meta.VersionAccounts
-	VersionCatalog  = meta.VersionCatalog
+	VersionSilence = meta.VersionSilence
 	// VersionHolds is the version from which durable functions may be strict.
 	VersionHolds = meta.VersionHolds
 	// VersionBulk is the version from which bulk operations may be proposed.
@@ -267,11 +253,7 @@ const (
 	VersionCancelKeys = meta.VersionCancelKeys
 	// VersionRemovedNodes is the version from which the state records removed nodes.
 	VersionRemovedNodes = meta.VersionRemovedNodes
-	// VersionAnnounce is the version from which workers' announcements may be proposed.
-	VersionAnnounce = meta.VersionAnnounce
-	// VersionScopedDefaults is the version from which an announcement may name its scope and caller.
-	VersionScopedDefaults = meta.VersionScopedDefaults
-	Version               = meta.Version
+	Version             = meta.Version
 
 	JobRunning  = record.JobRunning
 	JobPaused   = record.JobPaused
@@ -281,8 +263,6 @@ const (
 	TaskBlocked = record.TaskBlocked
 	TaskStarted = record.TaskStarted
 	TaskSuccess = record.TaskSuccess
-
-	VersionZones = meta.VersionZones
 
 	TickRefused = schedules.TickRefused
 
@@ -473,7 +453,7 @@ const (
 )
 
 // SampleMS is the interval that a Sample covers.
-const SampleMS = meter.SampleMS
+const SampleMS = nodestats.SampleMS
 
 // ParseActivity reads a name as Activity.String prints it.
 func ParseActivity(name string) (Activity, bool) { return view.ParseActivity(name) }
@@ -511,10 +491,7 @@ type (
 )
 
 const (
-	VersionFunctions = meta.VersionFunctions
-
 	MaxJournalRecords = job.MaxWriteRecords
-	MaxAwaited        = job.MaxAwaited
 	MaxListedValue    = job.MaxListedValue
 )
 
@@ -544,9 +521,9 @@ type (
 	// GraphConflict is a workflow for which workers have different graphs.
 	GraphConflict = catalog.Conflict
 	// LostWorker describes a session that ended without a graceful shutdown.
-	LostWorker = meter.LostWorker
+	LostWorker = nodestats.LostWorker
 	// LostTask is a task that a lost worker held.
-	LostTask = meter.LostTask
+	LostTask = nodestats.LostTask
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 // notStored are the directories and files whose results never reach the replicated state.
 var notStored = []string{
 	"dag/portable/json.go", "dag/portable/text.go", "dag/portable/unicode15.go", "dag/wording", "fsm/fsmpb",
-	"fsm/internal/view", "fsm/internal/workflowmodel", "fsm/internal/queuemodel", "fsm/internal/meter",
+	"fsm/internal/view", "fsm/internal/workflowmodel", "fsm/internal/queuemodel", "fsm/internal/nodestats",
 	"fsm/internal/diskreclaim", "fsm/internal/store/reclaim.go", "fsm/internal/kernel/stats.go",
 	"fsm/internal/webhooks/check.go",
 }
@@ -27,7 +27,7 @@ var harmless = map[string]string{
 	"fsm/internal/dispatch/queue_settings.go": "float64",           // for metrics
 	"fsm/internal/cron/parse.go":              "strings.ToLower",   // a newer letter is invalid in either case
 	"fsm/internal/signals/link.go":            "unicode.IsControl", // Unicode never adds one
-	"fsm/internal/sparsekeys/index.go":        "sort.Search",       // it has one result, which only readers use
+	"fsm/internal/rarekeyindex/index.go":      "sort.Search",       // it has one result, which only readers use
 	"fsm/internal/store/rare_keys.go":         "sort.Search",       // the same
 }
 

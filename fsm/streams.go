@@ -2,9 +2,7 @@ package fsm
 
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/stream"
 )
 
@@ -24,21 +22,6 @@ type AppendCount struct {
 	Task  TaskRef
 	Fence Fence
 	Count uint64
-}
-
-// LostAppends reports whether a session has the lease of an attempt, but the state lacks some of its
-// appends. Only a restore causes that.
-func (v *View) LostAppends(session uint64, counts []AppendCount) (lost bool, err error) {
-	defer record.Catch(&err)
-	for _, c := range counts {
-		if stream.StoredAppends(v.Disk, c.Task, c.Fence) >= c.Count {
-			continue
-		}
-		if b := v.Disk.Get(record.KeyLease(session, c.Fence)); b != nil && !dispatch.DecodeLease(b).Revoked {
-			return true, nil
-		}
-	}
-	return false, nil
 }
 
 // LostAppends is View.LostAppends for the state as last applied. It commits nothing, because each

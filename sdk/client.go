@@ -22,9 +22,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
-	"github.com/fanfold/fanfold/sdk/internal/follow"
 	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/streams"
+	"github.com/fanfold/fanfold/sdk/internal/viewmux"
 )
 
 // ClientConfig configures a [Client]. The zero value of each field selects its default.
@@ -99,7 +99,7 @@ type Client struct {
 	router    *conn.Router
 	submits   *submitter
 	awaits    *awaiter
-	feeds     follow.Feeds
+	feeds     viewmux.Feeds
 	polls     streams.Polls
 
 	transferWarnings transferWarnings

@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
-	"github.com/fanfold/fanfold/sdk/internal/timeout"
+	"github.com/fanfold/fanfold/sdk/internal/lagtimeout"
 )
 
 const (
@@ -128,7 +128,7 @@ func (d *download) watch(abort context.CancelCauseFunc) (done func(bytes int)) {
 	if d.what.Partial || tooLate {
 		return d.noteArrival
 	}
-	stop := timeout.AfterFunc(after, func() {
+	stop := lagtimeout.AfterFunc(after, func() {
 		abort(fmt.Errorf("%w: no data has arrived for %v", wire.ErrSilent, after))
 	})
 	return func(bytes int) {

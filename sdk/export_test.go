@@ -4,13 +4,13 @@ import (
 	"reflect"
 	"strconv"
 
-	"github.com/fanfold/fanfold/sdk/internal/selector"
+	"github.com/fanfold/fanfold/sdk/internal/fieldpath"
 	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
 
 // SwitchGraph is Switch on a picked field for types that exist only at run time. Each selector picks
 // from the result of the one before. Key i runs the task case-i, and other values the task otherwise.
-func SwitchGraph(picks []selector.Func, keys []any) ([]byte, error) {
+func SwitchGraph(picks []fieldpath.Func, keys []any) ([]byte, error) {
 	b := newBuilder("switch", nil, "test")
 	on := b.input()
 	for _, pick := range picks {

@@ -13,8 +13,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
-	"github.com/fanfold/fanfold/sdk/internal/follow"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
+	"github.com/fanfold/fanfold/sdk/internal/viewmux"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
@@ -328,7 +328,7 @@ func (w *View[T]) Read(ctx context.Context, c *Client, id string) (seen Seen[T],
 
 // readView decodes a view's value into the given destination, and returns when it was published.
 func (c *Client) readView(ctx context.Context, view, id string, into any) (at time.Time, err error) {
-	key := follow.Key{Job: id, View: view}
+	key := viewmux.Key{Job: id, View: view}
 	current, err := c.fetchView(ctx, readCall, key)
 	if err == nil && current.Shown != nil {
 		at, err = c.decodeView(current.Shown, into)
@@ -336,12 +336,12 @@ func (c *Client) readView(ctx context.Context, view, id string, into any) (at ti
 	return at, viewError(key, err)
 }
 
-func (c *Client) fetchView(ctx context.Context, p callOptions, key follow.Key) (current follow.Update, err error) {
+func (c *Client) fetchView(ctx context.Context, p callOptions, key viewmux.Key) (current viewmux.Update, err error) {
 	q := &apiv1.ListShownRequest{Id: key.Job, Namespace: c.cfg.Namespace, Name: key.View}
 	err = c.retry(ctx, p, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListShown(ctx, q)
 		if err == nil {
-			current = follow.UpdateOf(res)
+			current = viewmux.UpdateOf(res)
 		}
 		return err
 	})
@@ -356,7 +356,7 @@ func (c *Client) decodeView(shown *apiv1.Shown, into any) (at time.Time, err err
 	return time.UnixMilli(shown.AtMs), err
 }
 
-func viewError(key follow.Key, err error) error {
+func viewError(key viewmux.Key, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -376,7 +376,7 @@ func viewError(key follow.Key, err error) error {
 //	for seen, err := range OrderStatus.Follow(ctx, client, id) {
 func (w *View[T]) Follow(ctx context.Context, c *Client, id string) iter.Seq2[Seen[T], error] {
 	return func(yield func(Seen[T], error) bool) {
-		key := follow.Key{Job: id, View: w.name}
+		key := viewmux.Key{Job: id, View: w.name}
 		var last *apiv1.Shown
 		for update, err := range c.followView(ctx, key) {
 			var seen Seen[T]
@@ -398,16 +398,16 @@ func (w *View[T]) Follow(ctx context.Context, c *Client, id string) iter.Seq2[Se
 
 // followView yields the states of a view. Each follower reads the first one itself, because the
 // shared stream may be behind what its caller has already seen.
-func (c *Client) followView(ctx context.Context, key follow.Key) iter.Seq2[follow.Update, error] {
-	source := func(ctx context.Context, put func(follow.Update)) error {
+func (c *Client) followView(ctx context.Context, key viewmux.Key) iter.Seq2[viewmux.Update, error] {
+	source := func(ctx context.Context, put func(viewmux.Update)) error {
 		q := &apiv1.WatchJobRequest{Id: key.Job, Namespace: c.cfg.Namespace, View: key.View}
 		w := watch{client: c, request: q, yield: func(m *apiv1.WatchJobResponse) bool {
-			put(follow.UpdateOf(m.View))
+			put(viewmux.UpdateOf(m.View))
 			return true
 		}}
 		return w.run(ctx)
 	}
-	return func(yield func(follow.Update, error) bool) {
+	return func(yield func(viewmux.Update, error) bool) {
 		ctx, cancel := c.untilClosed(ctx)
 		defer cancel()
 		ctx, stopWatching := c.failIfUnreachable(ctx)

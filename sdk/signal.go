@@ -15,8 +15,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/internal/fieldpath"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/selector"
 	"github.com/fanfold/fanfold/sdk/internal/signalset"
 	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
@@ -94,7 +94,7 @@ func addWait(after Anchor, at, signal string, opts []WaitOption) anchor {
 			b.fail(at, "About: %v", errRespelled)
 			return b.failed()
 		}
-		if zero := selector.Zero(set.aboutType); zero != nil {
+		if zero := fieldpath.Zero(set.aboutType); zero != nil {
 			subject = as(subject, &dag.As{Zero: zero})
 		}
 		step.Input, step.Options.Subject = dag.Object(dag.Field{Name: "about", Of: subject}), "/about"

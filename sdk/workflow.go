@@ -174,7 +174,7 @@ type anchor struct {
 	expr dag.Expr
 	err  error
 
-	respelled bool // see selector.Field
+	respelled bool // see fieldpath.Field
 }
 
 // errRespelled rejects a comparison that would never match.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/sdk/internal/selector"
+	"github.com/fanfold/fanfold/sdk/internal/fieldpath"
 )
 
 // isTrue is the condition that a value is true.
@@ -97,11 +97,11 @@ func addSwitch(at string, on, in anchor, keyType any, keys []any, units []defini
 		return b.failed()
 	}
 	branches := make([]branch, 0, len(keys)+1)
-	value := as(on.expr, selector.Scalar(pointee(keyType)))
+	value := as(on.expr, fieldpath.Scalar(pointee(keyType)))
 	other := dag.Condition{Of: value, Not: true}
 	seen := make(map[any]bool)
 	for i, key := range keys {
-		docs, err := selector.Encodings(key)
+		docs, err := fieldpath.Encodings(key)
 		if err != nil {
 			b.fail(at, "Switch: %v", err)
 			return b.failed()

@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/selector"
+	"github.com/fanfold/fanfold/sdk/internal/fieldpath"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
@@ -145,7 +145,7 @@ type trial struct {
 
 func (m typeMaker) trial(t *testing.T) (tr trial, ok bool) {
 	tr.owner = m.structType(2)
-	var picks []selector.Func
+	var picks []fieldpath.Func
 	field, owner, from := tr.owner, tr.owner, 0
 	for field.Kind() == reflect.Struct {
 		f := field.Field(m.IntN(field.NumField()))
@@ -155,7 +155,7 @@ func (m typeMaker) trial(t *testing.T) (tr trial, ok bool) {
 		}
 		if field.Kind() != reflect.Struct || (!f.Anonymous && m.IntN(2) == 0) { // otherwise one Pick goes deeper
 			part := slices.Clone(tr.path[from:])
-			picks = append(picks, selector.Func{Owner: owner, Call: func(v any) any { return fieldAt(reflect.ValueOf(v), part).Addr().Interface() }})
+			picks = append(picks, fieldpath.Func{Owner: owner, Call: func(v any) any { return fieldAt(reflect.ValueOf(v), part).Addr().Interface() }})
 			owner, from = field, len(tr.path)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/wording"
+	"github.com/fanfold/fanfold/sdk/internal/fieldpath"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/selector"
 	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
 
@@ -64,7 +64,7 @@ func Into[T, F any](r Ref[F], field func(*T) *F) Field[T] {
 	return Field[T]{part: newPart(r.at, selectorOf(field))}
 }
 
-func newPart(of anchor, field selector.Func) part {
+func newPart(of anchor, field fieldpath.Func) part {
 	at := caller(2)
 	f, err := resolveField(field, false, at)
 	if err == nil && len(f.Names) > 1 {
@@ -80,12 +80,12 @@ func newPart(of anchor, field selector.Func) part {
 }
 
 //go:noinline
-func selectorOf[T, F any](field func(*T) *F) selector.Func {
-	return selector.Func{Owner: pointee((*T)(nil)), Call: func(owner any) any { return field(owner.(*T)) }}
+func selectorOf[T, F any](field func(*T) *F) fieldpath.Func {
+	return fieldpath.Func{Owner: pointee((*T)(nil)), Call: func(owner any) any { return field(owner.(*T)) }}
 }
 
-// resolveField is selector.Func.Resolve, with a warning if the result is in doubt.
-func resolveField(field selector.Func, encoded bool, at string) (selector.Field, error) {
+// resolveField is fieldpath.Func.Resolve, with a warning if the result is in doubt.
+func resolveField(field fieldpath.Func, encoded bool, at string) (fieldpath.Field, error) {
 	f, err := field.Resolve(encoded)
 	if err == nil && f.Doubt != nil {
 		warn.Once(slog.Default(), at, "fanfold: the cluster may not find a selected field: return it from a task instead", "at", at, "error", f.Doubt)
@@ -184,7 +184,7 @@ func Pick[T, F any](v Ref[T], field func(*T) *F) Ref[F] {
 	return Ref[F]{at: pickField(v.at, caller(1), selectorOf(field))}
 }
 
-func pickField(v anchor, at string, field selector.Func) anchor {
+func pickField(v anchor, at string, field fieldpath.Func) anchor {
 	b, err := v.live(at)
 	if err != nil {
 		return anchor{b: v.b, err: err}
@@ -195,7 +195,7 @@ func pickField(v anchor, at string, field selector.Func) anchor {
 		return b.failed()
 	}
 	if f.Assigned { // a default, for example, is harmless as long as every job sets the field
-		b.warn(at, "Pick: the function changes the field that it selects, but no job sees that change: "+selector.LogicAdvice)
+		b.warn(at, "Pick: the function changes the field that it selects, but no job sees that change: "+fieldpath.LogicAdvice)
 	}
 	picked := dag.Pick(v.expr, dag.Pointer(f.Names...))
 	picked.As = &dag.As{Path: f.Path}
@@ -328,7 +328,7 @@ func (c *taskCore) partitionType(pointer string) *dag.As {
 	if pointer == "" {
 		return nil
 	}
-	t, err := selector.Lookup(c.in, pointer)
+	t, err := fieldpath.Lookup(c.in, pointer)
 	if err != nil { // other submitters may send more than the type declares
 		warn.Once(slog.Default(), c.name+pointer, "fanfold: PartitionBy finds no fairness key in the task's input type",
 			"task", c.name, "declared", c.at, "pointer", pointer, "error", err)
@@ -392,4 +392,4 @@ func mayBeEncoded(e *dag.Expr) bool {
 	return encoded
 }
 
-var boolType = selector.Scalar(reflect.TypeFor[bool]())
+var boolType = fieldpath.Scalar(reflect.TypeFor[bool]())

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fanfold/fanfold/cluster/internal/bulkwarning"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
-	"github.com/fanfold/fanfold/cluster/internal/retrywarning"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -99,7 +99,7 @@ func (p *Preview) addPage(call PreviewCall, q *apiv1.PreviewBulkRequest) error {
 	p.Rejected += page.GetRejected()
 	p.Rejection = cmp.Or(page.GetLastRejection(), p.Rejection)
 	p.Warned += page.GetWarned()
-	p.Warning = retrywarning.Combine(p.Warning, page.GetLastWarning(), p.action == "RETRY")
+	p.Warning = bulkwarning.Combine(p.Warning, page.GetLastWarning(), p.action == "RETRY")
 	p.KeyHolders = append(p.KeyHolders, page.GetEffects().GetKeyHolders()...)
 	p.Estimate = p.Estimate || page.GetEffects().GetEstimate()
 	p.Cutoff = page.GetCutoff()

@@ -25,15 +25,15 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/clustercmd"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/jobcmd"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/nodeproc"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/proctuning"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/queuecmd"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/runcmd"
 )
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == "server" {
-		nodeproc.Reexec() // before signal handling starts, because exec would lose a pending signal
+		proctuning.Reexec() // before signal handling starts, because exec would lose a pending signal
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	go func() {

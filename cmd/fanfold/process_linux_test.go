@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/nodeproc"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/proctuning"
 )
 
 // startNode starts a node as a process, with more environment variables, and returns once it responds.
@@ -51,8 +51,8 @@ func TestStartOver(t *testing.T) {
 			continue // the thread has exited, or only root may read this
 		}
 		seen++
-		if err != nil || strings.TrimSpace(string(slack)) != strconv.Itoa(nodeproc.TimerSlack) {
-			t.Errorf("%s: %q ns, error %v, want %d", thread, slack, err, nodeproc.TimerSlack)
+		if err != nil || strings.TrimSpace(string(slack)) != strconv.Itoa(proctuning.TimerSlack) {
+			t.Errorf("%s: %q ns, error %v, want %d", thread, slack, err, proctuning.TimerSlack)
 		}
 	}
 	if seen == 0 {
@@ -83,10 +83,10 @@ func TestLargePages(t *testing.T) {
 			asked += size
 		}
 	}
-	if asked < nodeproc.HugePageBytes>>10*9/10 {
-		t.Errorf("asked for %d kB, want about %d", asked, nodeproc.HugePageBytes>>10)
+	if asked < proctuning.HugePageBytes>>10*9/10 {
+		t.Errorf("asked for %d kB, want about %d", asked, proctuning.HugePageBytes>>10)
 	}
-	if total > nodeproc.HugePageBytes>>10/2 {
+	if total > proctuning.HugePageBytes>>10/2 {
 		t.Errorf("a node that does nothing uses %d kB", total)
 	}
 }

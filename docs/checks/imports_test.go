@@ -30,7 +30,7 @@ const layers = `
 	fsm                                 <  engine
 	sdk/api/v1                          <  sdk/api/v1/apiv1connect
 	sdk/api/v1                          <  sdk/api/mapreduce
-	sdk/api/v1, sdk/internal/timeout    <  sdk/api/wire
+	sdk/api/v1, sdk/internal/lagtimeout    <  sdk/api/wire
 	sdk/api/mapreduce                   <  cluster
 	sdk/api/mapreduce                   <  sdk
 	sdk/api/v1/apiv1connect             <  sdk/api/versioncheck
@@ -56,12 +56,12 @@ const layers = `
 var kernelOrder = [][]string{
 	{"fsm/internal/refusal"},
 	{"fsm/internal/meta"},
-	{"fsm/internal/keywindow"},
-	{"fsm/internal/meter"},
-	{"fsm/internal/workerpool", "fsm/internal/isolation"},
+	{"fsm/internal/headcache"},
+	{"fsm/internal/nodestats"},
+	{"fsm/internal/workerrank", "fsm/internal/isolation"},
 	{"fsm/internal/dispatch", "fsm/internal/job"},
 	{"fsm/internal/txn"},
-	{"fsm/internal/payload", "fsm/internal/uncertain"},
+	{"fsm/internal/payload", "fsm/internal/uncertaineffect"},
 	{"fsm/internal/lease"},
 	{"fsm/internal/workflow"},
 	{"fsm/internal/stream"},
@@ -77,8 +77,8 @@ var kernelOrder = [][]string{
 var dataOrder = [][]string{
 	{"sdk/internal/structfield"},
 	{"sdk/data/internal/format", "sdk/data/internal/store"},
-	{"sdk/data/internal/rowcodec", "sdk/data/internal/spill", "sdk/data/internal/text"},
-	{"sdk/data/internal/notice"},
+	{"sdk/data/internal/rowcodec", "sdk/data/internal/spill", "sdk/data/internal/textformat"},
+	{"sdk/data/internal/fieldloss"},
 	{"sdk/data/internal/claim"},
 	{"sdk/data/internal/codec"},
 	{"sdk/data/internal/combine", "sdk/data/internal/export"},

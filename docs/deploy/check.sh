@@ -49,7 +49,7 @@ await() {
 follow_recipes() {
 	local binary
 	binary="$(realpath "$(command -v fanfold)")"
-	go_test -exec "$(printf "'%s' " "${as_root[@]}")" -tags pebblegozstd,full ./jepsen-lite/internal/recipes -count 1 -v \
+	go_test -exec "$(printf "'%s' " "${as_root[@]}")" -tags pebblegozstd,full ./jepsen-lite/internal/deploytest -count 1 -v \
 		-timeout 30m -run "$1" -fanfold "$binary"
 }
 

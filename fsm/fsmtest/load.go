@@ -6,7 +6,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
@@ -21,10 +21,10 @@ const (
 // Load is a Harness with a small work budget that records the most expensive entry.
 type Load struct {
 	*Harness
-	Worst   meter.Work
+	Worst   nodestats.Work
 	Ticks   int         // entries that Wait has applied
 	Grants  []txn.Grant // from every Do, until the caller clears them
-	Measure func(meter.Work) int
+	Measure func(nodestats.Work) int
 	Mixed   bool // Do tolerates rejections, because commands of several scenarios interfere
 }
 
@@ -39,7 +39,7 @@ func SetEntryBudget(t testing.TB, budget int) {
 // test ends.
 func NewLoad(t *testing.T) *Load {
 	SetEntryBudget(t, testCost)
-	l := &Load{Harness: NewHarness(t), Measure: meter.Work.Micros}
+	l := &Load{Harness: NewHarness(t), Measure: nodestats.Work.Micros}
 	l.M.Opts.CheckInvariants = false // they would dominate the run time; Judge checks them
 	l.Apply(kernel.FinishUpgrade(meta.Version))
 	return l
@@ -92,7 +92,7 @@ func (l *Load) Judge(what string) {
 	if err := l.M.Check(); err != nil {
 		l.T.Errorf("%s: %v", what, err)
 	}
-	l.Worst, l.Ticks = meter.Work{}, 0
+	l.Worst, l.Ticks = nodestats.Work{}, 0
 }
 
 // Ended returns the number of canceled jobs that the queue "default" retains.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/jepsen-lite/internal/panics"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/panictest"
 )
 
 func panicsCommand(prefix []string) *cobra.Command {
@@ -31,12 +31,12 @@ agree. Then kills all nodes, restarts them and checks again.`,
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), 3*time.Minute)
 			defer cancel()
-			err = panics.Run(ctx, dir, append([]string{executable}, prefix...), cmd.OutOrStdout())
+			err = panictest.Run(ctx, dir, append([]string{executable}, prefix...), cmd.OutOrStdout())
 			if err == nil {
 				return os.RemoveAll(dir)
 			}
 			code := CodeFailed
-			if errors.Is(err, panics.ErrViolated) {
+			if errors.Is(err, panictest.ErrViolated) {
 				code = CodeViolated
 			}
 			return &Error{code, fmt.Errorf("%w; the nodes' logs and data are in %s", err, dir)}

@@ -102,18 +102,6 @@ func (n *Network) Forwarded(from, to string) int64 {
 	return n.direction(route{from, to}).forwarded.Load()
 }
 
-// Hosts are the names that have links, sorted.
-func (n *Network) Hosts() []string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	var all []string
-	for w := range n.routes {
-		all = append(all, w.from, w.to)
-	}
-	slices.Sort(all)
-	return slices.Compact(all)
-}
-
 // Close stops all proxies and waits for their goroutines.
 func (n *Network) Close() error {
 	n.mu.Lock()

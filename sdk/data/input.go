@@ -200,7 +200,7 @@ func (in *input) ReadAt(to []byte, from int64) (int, error) {
 	return n, in.recordError(err)
 }
 
-// Stream implements text.File.
+// Stream implements textformat.File.
 func (in *input) Stream(from, to int64) io.ReadCloser {
 	const overshoot = 16 << 10 // for the record that crosses the end of a range
 	return &stream{in: in, at: from, to: min(in.Size(), max(from, to)+overshoot)}

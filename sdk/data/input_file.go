@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
-	"github.com/fanfold/fanfold/sdk/data/internal/text"
+	"github.com/fanfold/fanfold/sdk/data/internal/textformat"
 )
 
 type pieceKey struct{}
@@ -39,9 +39,9 @@ func (f File) Open(ctx context.Context) (io.ReadCloser, error) {
 	var plain io.ReadCloser
 	switch name := f.name(); {
 	case strings.HasSuffix(name, ".gz"):
-		plain, err = text.Gunzip(file)
+		plain, err = textformat.Gunzip(file)
 	case strings.HasSuffix(name, ".zst"):
-		plain, err = text.Unzstd(file)
+		plain, err = textformat.Unzstd(file)
 	default:
 		return file, nil
 	}

@@ -12,10 +12,10 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
-	"github.com/fanfold/fanfold/sdk/data/internal/text"
+	"github.com/fanfold/fanfold/sdk/data/internal/textformat"
 )
 
 // piece is the part of one file, list or table that a map task reads.
@@ -69,13 +69,13 @@ func isText(name string) bool {
 type reader struct {
 	Rows
 	piece    *piece
-	input    *input         // nil for lists, tables and whole files
-	text     *text.Position // nil unless the input is text
-	n        int64          // records so far
-	rejected int64          // those of them that the mapper has rejected
+	input    *input               // nil for lists, tables and whole files
+	text     *textformat.Position // nil unless the input is text
+	n        int64                // records so far
+	rejected int64                // those of them that the mapper has rejected
 
 	list    *format.Decoder // nil unless the input is a list
-	notices notice.Boundary
+	notices fieldloss.Boundary
 }
 
 // inputName names the piece's source in a notice. The sides of Both are A and B, as in Either.
@@ -92,21 +92,21 @@ func (p *piece) inputName() string {
 // noticeFields reports the fields that the records so far have not filled. skipped of them were bad.
 func (r *reader) noticeFields(skipped int64) {
 	p := r.piece
-	file := notice.File{Boundary: r.notices, Path: p.Path, Partial: p.isPartial()}
+	file := fieldloss.File{Boundary: r.notices, Path: p.Path, Partial: p.isPartial()}
 	if r.input == nil { // the piece may be a single record, and no read option could be wrong
 		skipped -= r.rejected
 	}
 	if skipped > 0 && skipped == r.n {
 		file.AllSkipped()
 	}
-	if csv, ok := r.Rows.(*text.CSV); ok {
+	if csv, ok := r.Rows.(*textformat.CSV); ok {
 		file.EmptyCells(csv.EmptyCells())
 	}
 	if r.text != nil {
 		file.Decoded(&r.text.Decoder)
 	} else if r.list != nil {
 		r.notices.Decoded(r.list, nil)
-	} else if rows, ok := r.Rows.(notice.Reporting); ok {
+	} else if rows, ok := r.Rows.(fieldloss.Reporting); ok {
 		rows.Report(file)
 	}
 }
@@ -122,10 +122,10 @@ func (r *reader) retract() {
 
 func (r *reader) openList() {
 	r.list = new(format.Decoder)
-	var check notice.Check
+	var check fieldloss.Check
 	r.Rows = &items{count: len(r.piece.Items), get: func(i int, v any) error {
 		if i == 0 {
-			check = r.notices.Values(reflect.TypeOf(v).Elem(), notice.Decoded)
+			check = r.notices.Values(reflect.TypeOf(v).Elem(), fieldloss.Decoded)
 		}
 		err := r.list.JSON(r.piece.Items[i], v)
 		if err == nil && check != nil {
@@ -136,7 +136,7 @@ func (r *reader) openList() {
 }
 
 func open(ctx context.Context, p *piece) (_ *reader, err error) {
-	r := &reader{piece: p, notices: notice.In(ctx).At(p.inputName())}
+	r := &reader{piece: p, notices: fieldloss.In(ctx).At(p.inputName())}
 	switch p.Format {
 	case "files":
 		r.Rows = &items{count: 1, get: func(_ int, v any) error {
@@ -162,18 +162,18 @@ func (r *reader) openFile(ctx context.Context) (err error) {
 	if r.input, err = openInput(ctx, p); err != nil {
 		return err
 	}
-	o, part := p.Options.internal(), text.Range{From: p.From, To: p.From + p.Size, Line: p.Line}
+	o, part := p.Options.internal(), textformat.Range{From: p.From, To: p.From + p.Size, Line: p.Line}
 	switch baseFormat(p.Format) {
 	case "lines":
-		l := new(text.Lines)
+		l := new(textformat.Lines)
 		r.Rows, r.text = l, &l.Position
 		err = l.Open(r.input, o, part)
 	case "jsonl":
-		j := new(text.JSONLines)
+		j := new(textformat.JSONLines)
 		r.Rows, r.text = j, &j.Position
 		err = j.Open(r.input, o, part)
 	case "csv":
-		c := &text.CSV{Record: p.recordType()}
+		c := &textformat.CSV{Record: p.recordType()}
 		r.Rows, r.text = c, &c.Position
 		err = c.Open(r.input, o, part)
 	default:
@@ -206,7 +206,7 @@ func (r *reader) broken(err error) error {
 	if r.piece.Part != nil && !errors.Is(err, errDecode) && !isRejection(err) {
 		return err // the store may recover
 	}
-	if errors.As(err, new(text.HeaderError)) {
+	if errors.As(err, new(textformat.HeaderError)) {
 		return sdk.Permanent(fmt.Errorf("%s: %w", r.piece.Path, err))
 	}
 	separator := ": "
@@ -279,10 +279,10 @@ type tableRows struct {
 	keys *codec.Codec // nil until the rows are known to fit the mapper's type
 
 	stored  codec.RowTypes
-	notices notice.Boundary
+	notices fieldloss.Boundary
 }
 
-func openRows(ctx context.Context, p *piece, notices notice.Boundary) (*tableRows, error) {
+func openRows(ctx context.Context, p *piece, notices fieldloss.Boundary) (*tableRows, error) {
 	store, err := Open(p.Path)
 	if err != nil {
 		return nil, err
@@ -308,7 +308,7 @@ func (r *tableRows) Next() (bool, error) {
 func (r *tableRows) Read(v any) error {
 	if r.set == nil {
 		row, ok := v.(interface {
-			reader(codec.RowTypes, notice.Boundary) (func(v any, key, value []byte) error, codec.Adapter)
+			reader(codec.RowTypes, fieldloss.Boundary) (func(v any, key, value []byte) error, codec.Adapter)
 			keyCodec() *codec.Codec
 		})
 		if !ok {
@@ -344,7 +344,7 @@ func (r *tableRows) describeKey() string {
 var errDecode = errors.New("cannot decode the rows of the table")
 
 func (r *Row[K, V]) reader(
-	stored codec.RowTypes, notices notice.Boundary,
+	stored codec.RowTypes, notices fieldloss.Boundary,
 ) (func(v any, key, value []byte) error, codec.Adapter) {
 	keys, values := codec.ForKey[K](), codec.ForValue[V]()
 	return func(v any, key, value []byte) error {

@@ -16,7 +16,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
@@ -147,7 +147,7 @@ func (hooks) CheckResult(
 			"so the result may be partial or outdated; `fanfold job logs` has the patterns")
 		total.InputsDiffering = 0
 	}
-	notice.Log(log, total.Notices())
+	fieldloss.Log(log, total.Notices())
 }
 
 // fileTypes caches holdsFiles, which every Await calls.

@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
@@ -56,7 +56,7 @@ func declareJoin[A, B any, K comparable, L, R, Out any](name string,
 		panic("data: Join " + name + " needs three functions")
 	}
 	j.codec = codec.ForValue[L]().Untyped
-	j.isNull = notice.NullTest(reflect.TypeFor[K]())
+	j.isNull = fieldloss.NullTest(reflect.TypeFor[K]())
 	f := &userFuncs[Either[A, B], K, Either[L, R], Out]{
 		mapper: func(m *mapping, emit func(K, Either[L, R]), failed *error) recordLoop {
 			l, r := new(L), new(R) // emit copies them
@@ -112,7 +112,7 @@ func (j *joiner[K, L, R, Out]) reduce(ctx context.Context, key K, values iter.Se
 	values(j.yield)
 	if j.isNull != nil && j.pairs > before && j.isNull(reflect.ValueOf(&j.key).Elem()) {
 		const text = "pairs have matched on a null key, which they would not in SQL: emit no null keys on one side"
-		notice.In(ctx).At("Join").About(mapreduce.Key, "null", text, int64(j.pairs-before))
+		fieldloss.In(ctx).At("Join").About(mapreduce.Key, "null", text, int64(j.pairs-before))
 	}
 	if j.err == nil && j.outer && !j.sawRight {
 		return j.pair(nil)

@@ -13,8 +13,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
-	"github.com/fanfold/fanfold/sdk/data/internal/shared"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
+	"github.com/fanfold/fanfold/sdk/data/internal/valuecache"
 )
 
 // SharedLookup declares the parameter of a broadcast join. Its value is a small table with one row
@@ -55,12 +55,12 @@ func (t LookupTable[K, V]) encode(key K) (string, error) {
 
 func loadLookupTable[K comparable, V any](ctx context.Context, from Table[K, V]) (t LookupTable[K, V], err error) {
 	t.keys = codec.ForKey[K]().Untyped
-	isNull := notice.NullTest(t.keys.Type)
+	isNull := fieldloss.NullTest(t.keys.Type)
 	if t.keys.EqualsLikeGo() && isNull == nil {
 		t.byKey, err = Lookup(ctx, from)
 		return t, err
 	}
-	notices := notice.In(ctx).At("lookup")
+	notices := fieldloss.In(ctx).At("lookup")
 	t.keys.NoticeMatching(notices)
 	t.byEncoding, err = loadRows(ctx, from, func(key K) (string, error) {
 		if isNull != nil && isNull(reflect.ValueOf(key)) {
@@ -78,7 +78,7 @@ func loadLookupTable[K comparable, V any](ctx context.Context, from Table[K, V])
 // It is an error if a key has several rows. A Go map compares pointers by address and times by zone
 // too, so such keys cause a notice.
 func Lookup[K comparable, V any](ctx context.Context, t Table[K, V]) (map[K]V, error) {
-	notice.In(ctx).At("lookup").CheckMapKey(reflect.TypeFor[K]())
+	fieldloss.In(ctx).At("lookup").CheckMapKey(reflect.TypeFor[K]())
 	return loadRows(ctx, t, func(key K) (K, error) { return key, nil })
 }
 
@@ -113,7 +113,7 @@ func loadRows[K, I comparable, V any](ctx context.Context, t Table[K, V], index 
 }
 
 // The hashes have their own cache, because a new entry evicts the idle ones of other jobs.
-var sharedParams, tableHashes shared.Cache
+var sharedParams, tableHashes valuecache.Cache
 
 // contentOf returns a text that is equal for the JSON of two tables with the same types and rows.
 // Each run of a backfill computes its own copy of a lookup table, so the location would not do.
@@ -157,14 +157,14 @@ func (p *param) share() {
 		}
 		key := identity{worker: sdk.ClientOf(ctx), param: p, content: content}
 		found, err := sharedParams.Get(ctx, sdk.Info(ctx).Job, key, func() (any, error) {
-			own := notice.Collect(ctx)
+			own := fieldloss.Collect(ctx)
 			value, err := prepare(own, doc)
-			return prepared{value, notice.In(own).Counters()}, err
+			return prepared{value, fieldloss.In(own).Counters()}, err
 		})
 		if err != nil {
 			return nil, err
 		}
-		notice.In(ctx).Merge(found.(prepared).notices)
+		fieldloss.In(ctx).Merge(found.(prepared).notices)
 		return found.(prepared).value, nil
 	}
 }

@@ -13,8 +13,8 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
@@ -55,9 +55,9 @@ func PreparedParam[P, T any](name string, prepare func(ctx context.Context, valu
 //
 //go:noinline
 func noticeArgument(ctx context.Context, name string, doc []byte, value any) {
-	notices := notice.In(ctx).At("parameter " + name)
+	notices := fieldloss.In(ctx).At("parameter " + name)
 	v := reflect.ValueOf(value).Elem()
-	if check := notices.Values(v.Type(), notice.Decoded); check != nil {
+	if check := notices.Values(v.Type(), fieldloss.Decoded); check != nil {
 		check(v)
 	}
 	// encoding/json does not tell which fields it has filled.
@@ -155,7 +155,7 @@ func (w workspace) withParams(ctx context.Context, store Store) context.Context 
 		}
 		return values, err
 	})}
-	task.ctx = context.WithValue(notice.Collect(ctx), paramsKey{}, task)
+	task.ctx = context.WithValue(fieldloss.Collect(ctx), paramsKey{}, task)
 	return task.ctx
 }
 
@@ -190,7 +190,7 @@ func (p *param) get(ctx context.Context) (any, error) {
 // noticeError records an error of Get. Only a task that ignores it succeeds and reports the notice.
 func (t *taskParams) noticeError(p *param, err error) {
 	text := "a mapper or reducer has ignored the error of Get: " + err.Error()
-	notice.In(t.ctx).At("parameter "+p.name).About(mapreduce.Parameter, p.name, text, 0)
+	fieldloss.In(t.ctx).At("parameter "+p.name).About(mapreduce.Parameter, p.name, text, 0)
 	if !sdkInternals.IsPermanent(err) {
 		t.unavailable.Store(true)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 )
 
 // Strict returns a copy that fails if the job has a notice about values, or if one of the jobs has
@@ -115,7 +115,7 @@ func (p *program) rejectNotices(ctx context.Context, texts []string) error {
 //
 //go:noinline
 func (p *program) checkedFor(o *output, name string, table sdk.Ref[Stored]) sdk.Ref[Stored] {
-	if !p.strict || o.checkRows(notice.Collect(context.Background())) == nil {
+	if !p.strict || o.checkRows(fieldloss.Collect(context.Background())) == nil {
 		return table
 	}
 	divide := ownTask(name+".strict-parts", func(_ context.Context, t Stored) ([]Stored, error) {
@@ -149,7 +149,7 @@ func (p *program) checkedFor(o *output, name string, table sdk.Ref[Stored]) sdk.
 
 // noticesOf returns the notices that writing a table would cause.
 func (o *output) noticesOf(ctx context.Context, t Stored) (Counters, error) {
-	ctx = notice.Collect(ctx)
+	ctx = fieldloss.Collect(ctx)
 	check := o.checkRows(ctx)
 	row := reflect.New(o.row).Elem()
 	for c, err := range t.converted(ctx, o.keys, o.values) {
@@ -167,5 +167,5 @@ func (o *output) noticesOf(ctx context.Context, t Stored) (Counters, error) {
 		}
 		check(row)
 	}
-	return notice.In(ctx).Counters(), nil
+	return fieldloss.In(ctx).Counters(), nil
 }

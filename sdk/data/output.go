@@ -20,7 +20,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -45,7 +45,7 @@ func (t Table[K, V]) Write(ctx context.Context, folder string, layout Layout) ([
 
 // writeAll runs the steps of addSteps in this process.
 func (o *output) writeAll(ctx context.Context, t Stored, folder string) ([]File, error) {
-	ctx = notice.Keep(ctx)
+	ctx = fieldloss.Keep(ctx)
 	in := exportInput{Table: t, Folder: absolute(folder)}
 	owner, done := claim.OfProcess()
 	defer done()
@@ -171,7 +171,7 @@ func (o *output) addSteps(name string, table sdk.Ref[Stored], folder sdk.Ref[str
 		if in.Prepare {
 			return o.prepare(ctx, in)
 		}
-		return o.begin(notice.Keep(ctx), in)
+		return o.begin(fieldloss.Keep(ctx), in)
 	})
 	write := ownTask(name+".write", func(ctx context.Context, p partition) (partFile, error) {
 		return o.writeNoticing(claim.WhileActive(ctx), p)
@@ -244,7 +244,7 @@ type exportInput struct {
 	EmptyAllowed bool     `json:"empty_allowed,omitempty" fanfold:"shapeless"`
 	// CopySlow is set if the job's graph has that option, which the worker's declaration may lack.
 	CopySlow bool `json:"copy_slow,omitempty" fanfold:"shapeless"`
-	// Probe and Earlier are those of a streamexport.Request.
+	// Probe and Earlier are those of a exportjob.Request.
 	Probe   string   `json:"probe,omitempty" fanfold:"shapeless"`
 	Earlier []string `json:"earlier,omitempty" fanfold:"shapeless"`
 }
@@ -417,7 +417,7 @@ func (o *output) begin(ctx context.Context, in exportInput) ([]partition, error)
 	if err := d.Mark(ctx, parts[0].Name); err != nil {
 		return nil, fmt.Errorf("write to %s: %w", in.Folder, err)
 	}
-	parts[0].Noticed = notice.In(ctx).Counters().Noticed
+	parts[0].Noticed = fieldloss.In(ctx).Counters().Noticed
 	return parts, d.Store.Remove(ctx, export.SkippedName)
 }
 
@@ -450,7 +450,7 @@ func (o *output) write(ctx context.Context, p partition) (partFile, error) {
 	defer done()
 	if !o.plain && p.Name == export.Part(0, "."+string(o.layout)) {
 		if err := d.CheckColumns(ctx, nil); errors.Is(err, export.ErrOtherColumns) {
-			notice.In(ctx).At("output").Add(err.Error(), 0)
+			fieldloss.In(ctx).At("output").Add(err.Error(), 0)
 		}
 	}
 	if err := d.Mark(ctx, p.Name); err != nil {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 )
 
 // A bucket's parts are replaced one by one, so a row that the layout cannot hold would leave some
@@ -31,7 +31,7 @@ func forCheck(parts []partition) []partition {
 
 // check encodes the rows of a partition from forCheck. It sends no request to the destination.
 func (o *output) check(ctx context.Context, p partition) (partFile, error) {
-	ctx = notice.Collect(ctx) // the task that writes reports them
+	ctx = fieldloss.Collect(ctx) // the task that writes reports them
 	p.Parts = p.Check
 	discarded := &countedWriter{ctx: ctx, to: io.Discard}
 	var err error

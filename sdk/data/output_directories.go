@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
@@ -41,7 +41,7 @@ func (o *output) addDirectorySteps(name string, table sdk.Ref[Stored], folder sd
 		if in.Prepare {
 			return o.prepareDirectories(ctx, in)
 		}
-		return o.beginDirectories(notice.Keep(ctx), in)
+		return o.beginDirectories(fieldloss.Keep(ctx), in)
 	})
 	write := ownTask(name+".write", func(ctx context.Context, p dividedPartition) ([]export.WrittenFile, error) {
 		if len(p.Survey) > 0 {
@@ -186,7 +186,7 @@ func (o *output) beginDirectories(ctx context.Context, in exportInput) ([]divide
 	for i := range parts {
 		parts[i].Turn = turnOf(d)
 	}
-	parts[0].Noticed = notice.In(ctx).Counters().Noticed
+	parts[0].Noticed = fieldloss.In(ctx).Counters().Noticed
 	return parts, err
 }
 
@@ -364,7 +364,7 @@ func (o *output) publishStaged(ctx context.Context, d export.Destination, scope 
 			p.Turn = d.Turn
 			p.CopySlow = false // the last step has no copies, and its checkpoint means that it is complete
 			// The first writing has reported the notices.
-			if in.Written[i], err = o.writeDirectories(notice.Collect(ctx), p); err != nil {
+			if in.Written[i], err = o.writeDirectories(fieldloss.Collect(ctx), p); err != nil {
 				return err
 			}
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
@@ -96,7 +96,7 @@ func (o *output) writeFile(ctx context.Context, d export.Destination, p partitio
 
 // encode writes records in the output's layout. notices may be nil.
 func (o *output) encode(p partition, records iter.Seq2[*spill.Cursor, error], to *countedWriter,
-	notices notice.Check,
+	notices fieldloss.Check,
 ) error {
 	file, err := o.newRowEncoder(to)
 	if err != nil {

@@ -12,12 +12,12 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
-// streamingExport has the functions for package streamexport, which finds them through [Pipeline].
+// streamingExport has the functions for package exportjob, which finds them through [Pipeline].
 type streamingExport struct{}
 
 type exportHandle = private.Static[streamingExport]
 
-// RemoveSuccess implements streamexport.RemoveSuccess.
+// RemoveSuccess implements exportjob.RemoveSuccess.
 func (streamingExport) RemoveSuccess(ctx context.Context, folder string) error {
 	owner, done := claim.OfProcess()
 	defer done()

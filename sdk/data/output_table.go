@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
@@ -157,7 +157,7 @@ const sharedNotice = "another cluster may hold the job's files; if it is permane
 //
 //go:noinline
 func (t *Stored) converted(ctx context.Context, keys, values *codec.Codec) iter.Seq2[*spill.Cursor, error] {
-	return t.records(ctx, codec.AdapterOf(keys, values, t.types(), notice.In(ctx).At("table")))
+	return t.records(ctx, codec.AdapterOf(keys, values, t.types(), fieldloss.In(ctx).At("table")))
 }
 
 // records yields the stored records in key order.
@@ -331,7 +331,7 @@ func (p *program) finish(ctx context.Context, made []reduceOutput) (Stored, erro
 		return t, err
 	}
 	// mapreduce.Logged reads these lines.
-	notice.Log(sdk.Log(ctx), t.Counters.Notices())
+	fieldloss.Log(sdk.Log(ctx), t.Counters.Notices())
 	sdk.Log(ctx).Info("finished", "rows", t.Rows, "bytes", t.Bytes, "parts", len(t.Parts), "skipped", t.Skipped)
 	return t, nil
 }

@@ -7,7 +7,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -93,7 +93,7 @@ func (o *output) resume(ctx context.Context, p partition) (export.Destination, e
 		return d, err
 	}
 	d.Turn = ""
-	notice.In(ctx).At("output").Add("the job was forked in the middle of its export, "+
+	fieldloss.In(ctx).At("output").Add("the job was forked in the middle of its export, "+
 		"so another export may have mixed its files with these: to rule that out, fork from the step prepare", 0)
 	return d, nil
 }
@@ -109,7 +109,7 @@ func lacksTurn(d export.Destination) bool { return d.Claim.Owner.IsJob() && d.Tu
 func noticeRetryWithoutTurn(ctx context.Context, d export.Destination) error {
 	jobs, err := d.Claim.Owner.Lineage(ctx)
 	if len(jobs) > 0 && jobs[0].GetRetried() {
-		notice.In(ctx).At("output").Add("the export began without a turn, as under release 0.6, so another export "+
+		fieldloss.In(ctx).At("output").Add("the export began without a turn, as under release 0.6, so another export "+
 			"may have mixed its files with these before the retry: to rule that out, submit a new job", 0)
 	}
 	return err
@@ -153,7 +153,7 @@ func addEnd[Written any](name string, parts sdk.Ref[[]dividedPartition], written
 	folder sdk.Ref[string], end func(context.Context, endInput[Written]) ([]File, error),
 ) sdk.Ref[[]File] {
 	task := ownTask(name+".end", func(ctx context.Context, in endInput[Written]) ([]partFile, error) {
-		ctx = notice.Keep(claim.WhileActive(ctx))
+		ctx = fieldloss.Keep(claim.WhileActive(ctx))
 		files, err := end(ctx, in)
 		machine := machineOf(in.Folder)
 		result := make([]partFile, len(files))
@@ -162,7 +162,7 @@ func addEnd[Written any](name string, parts sdk.Ref[[]dividedPartition], written
 			result[i].Machine = machine
 		}
 		if len(result) > 0 {
-			result[0].Noticed = notice.In(ctx).Counters().Noticed
+			result[0].Noticed = fieldloss.In(ctx).Counters().Noticed
 		}
 		return result, err
 	})
@@ -219,7 +219,7 @@ func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, p
 		if completed, err := sdk.Saved(ctx, &noticed); err != nil {
 			return err
 		} else if completed {
-			notice.In(ctx).Merge(noticed)
+			fieldloss.In(ctx).Merge(noticed)
 			return d.Succeed(ctx, o.directories != nil)
 		}
 	}
@@ -236,7 +236,7 @@ func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, p
 		return err
 	}
 	if isJob {
-		if err := sdk.Save(ctx, notice.In(ctx).Counters()); err != nil {
+		if err := sdk.Save(ctx, fieldloss.In(ctx).Counters()); err != nil {
 			return err
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/lines"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
-	"github.com/fanfold/fanfold/sdk/data/internal/text"
+	"github.com/fanfold/fanfold/sdk/data/internal/textformat"
 )
 
 // run runs the filter, or copies the input to the output if f is nil. A read or write error takes
@@ -135,9 +135,9 @@ func (b *pieceBlocks) openNext() error {
 	if err != nil {
 		return err
 	}
-	blocks := new(text.Blocks)
+	blocks := new(textformat.Blocks)
 	b.open, b.pieces = &reader{Rows: blocks, piece: p, input: in, text: &blocks.Position}, b.pieces[1:]
-	if err := blocks.Open(in, p.Options.internal(), text.Range{From: p.From, To: p.From + p.Size}); err != nil {
+	if err := blocks.Open(in, p.Options.internal(), textformat.Range{From: p.From, To: p.From + p.Size}); err != nil {
 		return b.close(sdk.Permanent(err))
 	}
 	return nil

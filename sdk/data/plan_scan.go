@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
-	"github.com/fanfold/fanfold/sdk/data/internal/text"
+	"github.com/fanfold/fanfold/sdk/data/internal/textformat"
 )
 
 // Cutting a CSV file and sampling the keys of a Sort both read records, so parallel tasks do that
@@ -51,8 +51,8 @@ type scanResult struct {
 
 // fileCut is the result of cutFile for one version of a file.
 type fileCut struct {
-	Stamp  stamp        `json:"stamp"`
-	Ranges []text.Range `json:"ranges"`
+	Stamp  stamp              `json:"stamp"`
+	Ranges []textformat.Range `json:"ranges"`
 }
 
 // fileID identifies a file with everything that decides where its rows begin.
@@ -61,7 +61,7 @@ func (p *piece) fileID() string {
 }
 
 // rangesFor returns the ranges if the file is unchanged or has only grown, and otherwise nil.
-func (c fileCut) rangesFor(ctx context.Context, whole piece) []text.Range {
+func (c fileCut) rangesFor(ctx context.Context, whole piece) []textformat.Range {
 	if len(c.Ranges) == 0 || c.Stamp == *whole.Stamp {
 		return c.Ranges
 	}

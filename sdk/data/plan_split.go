@@ -8,7 +8,7 @@ import (
 	"reflect"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/data/internal/text"
+	"github.com/fanfold/fanfold/sdk/data/internal/textformat"
 )
 
 const (
@@ -33,7 +33,7 @@ const (
 // cutFile divides a file into ranges of about size bytes. It reads a CSV file to find the row
 // boundaries. If numbered is set, it reads any text file and records line numbers, so that no task
 // has to count the lines before its range.
-func cutFile(ctx context.Context, whole piece, size int64, numbered bool) (ranges []text.Range, err error) {
+func cutFile(ctx context.Context, whole piece, size int64, numbered bool) (ranges []textformat.Range, err error) {
 	if isText(whole.Format) {
 		r, err := open(ctx, &whole)
 		if err != nil {
@@ -41,7 +41,7 @@ func cutFile(ctx context.Context, whole piece, size int64, numbered bool) (range
 		}
 		if r.text.Whole() || needsScan(whole.Format, numbered) {
 			cutter := r.Rows.(interface {
-				Cut(size int64) ([]text.Range, error)
+				Cut(size int64) ([]textformat.Range, error)
 			})
 			if ranges, err = cutter.Cut(size); err != nil {
 				err = r.broken(err)
@@ -52,7 +52,7 @@ func cutFile(ctx context.Context, whole piece, size int64, numbered bool) (range
 		}
 	}
 	for at := int64(0); at < whole.Size; at += size {
-		ranges = append(ranges, text.Range{From: at, To: min(at+size, whole.Size)})
+		ranges = append(ranges, textformat.Range{From: at, To: min(at+size, whole.Size)})
 	}
 	return ranges, nil
 }
@@ -72,7 +72,7 @@ func cuttable(ctx context.Context, p *piece) bool {
 		return false // reading the piece reports it
 	}
 	defer in.close()
-	ok, _ := text.Splittable(in, p.Options.internal())
+	ok, _ := textformat.Splittable(in, p.Options.internal())
 	return ok
 }
 
@@ -146,7 +146,7 @@ func (c *splitter) cut(ctx context.Context, inputs []Input, asked int64) ([][]pi
 	found := make([][]listedFile, len(inputs))
 	var total int64
 	for i, in := range inputs {
-		if err := text.Check(in.Options.internal()); err != nil {
+		if err := textformat.Check(in.Options.internal()); err != nil {
 			return nil, sdk.Permanent(err)
 		}
 		if in.Pattern != "" {

@@ -19,7 +19,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/combine"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
-	"github.com/fanfold/fanfold/sdk/data/internal/text"
+	"github.com/fanfold/fanfold/sdk/data/internal/textformat"
 )
 
 // reuseSplit returns the cached run of a split with the same content, or else maps the split and
@@ -244,7 +244,7 @@ func hashBytes(in *input, to *bufio.Writer) error {
 // hashRecords hashes a piece's records. Its bytes would not do, because the last line may end after
 // the piece, and the bytes of a table depend on the names of its files.
 func hashRecords(r *reader, to *bufio.Writer) error {
-	if csv, ok := r.Rows.(*text.CSV); ok {
+	if csv, ok := r.Rows.(*textformat.CSV); ok {
 		_, _ = to.WriteString(csv.Dialect())
 	}
 	add := func(b []byte) {

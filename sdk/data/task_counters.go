@@ -10,7 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 )
 
 // Counters are the totals of a map-reduce: the files, bytes and records that it has read, skipped,
@@ -82,14 +82,14 @@ type meterKey struct{}
 // meter of a failed pass is discarded.
 type meter struct {
 	started time.Time
-	notices *notice.Set
+	notices *fieldloss.Set
 	mu      sync.Mutex
 	user    map[string]*int64
 	err     error
 }
 
 func newMeter(ctx context.Context) (context.Context, *meter) {
-	m := &meter{started: time.Now(), notices: notice.In(ctx), user: map[string]*int64{}}
+	m := &meter{started: time.Now(), notices: fieldloss.In(ctx), user: map[string]*int64{}}
 	return context.WithValue(ctx, meterKey{}, m), m
 }
 

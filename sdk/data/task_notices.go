@@ -14,8 +14,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
@@ -23,7 +23,7 @@ import (
 // those of failed attempts do not count.
 
 // checked returns a copy of the program for one task, whose codecs report what values lose.
-func (p *program) checked(notices *notice.Set) *program {
+func (p *program) checked(notices *fieldloss.Set) *program {
 	own := *p
 	own.results = p.results.Checked(notices.At("table"))
 	own.values = own.results
@@ -34,7 +34,7 @@ func (p *program) checked(notices *notice.Set) *program {
 }
 
 // noticeOrder reports an order or a join that may not be the one that the user expects.
-func (p *program) noticeOrder(notices *notice.Set, w workspace) {
+func (p *program) noticeOrder(notices *fieldloss.Set, w workspace) {
 	switch {
 	case p.kind == kindSort:
 		p.keys.NoticeOrder(notices.At("Sort"))
@@ -58,22 +58,22 @@ func (p *program) lacksOrder(submitted string) bool {
 }
 
 // checkRows returns the check of what the output's rows lose, or nil.
-func (o *output) checkRows(ctx context.Context) notice.Check {
-	notices := notice.In(ctx).At(string(o.layout) + " output")
-	medium := notice.Parquet
+func (o *output) checkRows(ctx context.Context) fieldloss.Check {
+	notices := fieldloss.In(ctx).At(string(o.layout) + " output")
+	medium := fieldloss.Parquet
 	switch {
 	case o.layout == export.AsJSONLines && o.directories == nil:
-		return notices.Values(o.row, notice.JSON)
+		return notices.Values(o.row, fieldloss.JSON)
 	case o.layout == export.AsJSONLines:
-		medium = notice.JSON
+		medium = fieldloss.JSON
 	case o.layout == export.AsLines:
-		medium = notice.Lines
+		medium = fieldloss.Lines
 	case o.layout.HasCells():
-		medium = notice.CSV
+		medium = fieldloss.CSV
 	}
 	columns := export.RowColumns(o.row)
 	check := notices.Columns(o.row, columns, medium)
-	if medium != notice.CSV {
+	if medium != fieldloss.CSV {
 		return check
 	}
 	return notices.WithBlankRows(check, slices.DeleteFunc(columns, func(c format.Field) bool {
@@ -83,19 +83,19 @@ func (o *output) checkRows(ctx context.Context) notice.Check {
 }
 
 func (o *output) writeNoticing(ctx context.Context, p partition) (partFile, error) {
-	ctx = notice.Keep(ctx)
+	ctx = fieldloss.Keep(ctx)
 	p.CopySlow = p.CopySlow || o.copySlow // the graphs and workers of release 0.7 do not set it
 	file, err := o.write(ctx, p)
-	file.Noticed = notice.In(ctx).Counters().Noticed
+	file.Noticed = fieldloss.In(ctx).Counters().Noticed
 	return file, err
 }
 
 func (o *output) writeDirectoriesNoticing(ctx context.Context, p dividedPartition) ([]export.WrittenFile, error) {
-	ctx = notice.Keep(ctx)
+	ctx = fieldloss.Keep(ctx)
 	p.CopySlow = p.CopySlow || o.copySlow // as in writeNoticing
 	files, err := o.writeDirectories(ctx, p)
 	if len(files) > 0 {
-		files[0].Noticed = notice.In(ctx).Counters().Noticed
+		files[0].Noticed = fieldloss.In(ctx).Counters().Noticed
 	}
 	return files, err
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/journalcopy"
+	"github.com/fanfold/fanfold/sdk/internal/journalexport"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -95,10 +95,10 @@ func SaveJournal(ctx context.Context, client *sdk.Client, job string) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
-	var all []*journalcopy.Journal
+	var all []*journalexport.Journal
 	for i, step := range status.Steps {
 		if hasJournal(step) {
-			j, err := journalcopy.Read(ctx, client, status, i)
+			j, err := journalexport.Read(ctx, client, status, i)
 			if err != nil {
 				return nil, fmt.Errorf("durable: %w", err)
 			}
@@ -108,7 +108,7 @@ func SaveJournal(ctx context.Context, client *sdk.Client, job string) ([]byte, e
 	if len(all) == 0 {
 		return nil, fmt.Errorf("durable: %w: job %s has started no function", sdk.ErrNotFound, job)
 	}
-	return journalcopy.Encode(ctx, all)
+	return journalexport.Encode(ctx, all)
 }
 
 // CheckJournal is [Check] for a file from [SaveJournal], and needs no cluster.
@@ -117,7 +117,7 @@ func CheckJournal(ctx context.Context, file []byte, units ...sdk.Registrable) (R
 	if err != nil {
 		return Report{}, err
 	}
-	all, err := journalcopy.Decode(file)
+	all, err := journalexport.Decode(file)
 	if err != nil {
 		return c.finish(fmt.Errorf("%w: the file is not from SaveJournal: %w", sdk.ErrInvalid, err))
 	}
@@ -163,7 +163,7 @@ func (c *checker) checkJob(ctx context.Context, client *sdk.Client, id, function
 		if step.Task != function || !hasJournal(step) || slices.Contains([]string{"SUCCESS", "DEAD", "CANCELED", "UNDONE"}, step.State) {
 			continue
 		}
-		j, err := journalcopy.Read(ctx, client, job, i)
+		j, err := journalexport.Read(ctx, client, job, i)
 		if err == nil {
 			err = c.check(ctx, j, job.Version)
 		}
@@ -174,7 +174,7 @@ func (c *checker) checkJob(ctx context.Context, client *sdk.Client, id, function
 	return nil
 }
 
-func (c *checker) check(ctx context.Context, j *journalcopy.Journal, version string) error {
+func (c *checker) check(ctx context.Context, j *journalexport.Journal, version string) error {
 	r, err := j.Replay(ctx, c.functions[j.Task.Kind])
 	if err != nil {
 		return fmt.Errorf("replay job %s: %w", j.Task.Job, err)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/dbcommit"
+	"github.com/fanfold/fanfold/sdk/internal/txtracker"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
@@ -25,7 +25,7 @@ type call[Tx any] struct {
 	box  *Outbox
 	db   database[Tx]
 	what string // for errors
-	task dbcommit.Task
+	task txtracker.Task
 }
 
 // insideKey marks the context that the application's function receives.

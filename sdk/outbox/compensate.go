@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
-	"github.com/fanfold/fanfold/sdk/outbox/internal/fields"
+	"github.com/fanfold/fanfold/sdk/outbox/internal/fieldcompat"
 )
 
 // Compensate reverses, once, the changes that [Transact] has committed under an idempotency key.
@@ -52,7 +52,7 @@ type compensateCall[Out, Tx any] struct {
 	committed bool
 }
 
-// voidedKey is a member of dbcommit.Attempt.Finished. A task may have committed in several
+// voidedKey is a member of txtracker.Attempt.Finished. A task may have committed in several
 // databases, and its compensation then voids the key in each.
 type voidedKey struct {
 	database   any
@@ -145,7 +145,7 @@ func (c *compensateCall[Out, Tx]) decode(ctx context.Context, recorded change) (
 		return result, sdk.Permanent(err)
 	}
 	t := reflect.TypeFor[Out]()
-	if err := fields.CheckNoneLost(doc, t); err != nil {
+	if err := fieldcompat.CheckNoneLost(doc, t); err != nil {
 		return result, sdk.Permanent(&sdk.CodecError{What: "result", Type: t.String(), Err: err})
 	}
 	return result, nil

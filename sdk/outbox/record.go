@@ -9,7 +9,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/dbcommit"
+	"github.com/fanfold/fanfold/sdk/internal/txtracker"
 )
 
 // A record is the row of one idempotency key. With one row for all of a key's changes, its attempts
@@ -63,14 +63,14 @@ RETURNING changes, claims, voided, set_config('idle_in_transaction_session_timeo
 	defaultLease.Milliseconds())
 
 // claimRecord locks the task's record. It waits for a transaction that holds the record.
-func (o *Outbox) claimRecord(ctx context.Context, tx driverTx, task dbcommit.Task) (record, error) {
+func (o *Outbox) claimRecord(ctx context.Context, tx driverTx, task txtracker.Task) (record, error) {
 	return readRecord(tx.queryRow(ctx, `
 INSERT INTO `+o.commits+` AS t (key, cluster, namespace, claims) VALUES ($1, $2, $3, 1)
 ON CONFLICT (key) DO UPDATE SET claims = t.claims + 1`+returning, task.Key, task.Cluster, task.Namespace))
 }
 
 // voidRecord is claimRecord for a key that is compensated.
-func (o *Outbox) voidRecord(ctx context.Context, tx driverTx, task dbcommit.Task, key string) (record, error) {
+func (o *Outbox) voidRecord(ctx context.Context, tx driverTx, task txtracker.Task, key string) (record, error) {
 	return readRecord(tx.queryRow(ctx, `
 INSERT INTO `+o.commits+` AS t (key, cluster, namespace, claims, voided) VALUES ($1, $2, $3, 0, 1)
 ON CONFLICT (key) DO UPDATE
@@ -98,7 +98,7 @@ func readRecord(row pgxRow) (record, error) {
 // unless they are nil. A claim that is committed without this step shows that the function has
 // ended the transaction itself.
 func (o *Outbox) releaseRecord(
-	ctx context.Context, tx driverTx, task dbcommit.Task, key string, changes []change,
+	ctx context.Context, tx driverTx, task txtracker.Task, key string, changes []change,
 ) error {
 	var doc []byte
 	if changes != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
 	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
-	"github.com/fanfold/fanfold/sdk/outbox/internal/fields"
+	"github.com/fanfold/fanfold/sdk/outbox/internal/fieldcompat"
 )
 
 // sdkInternals has the functions that package sdk hides from applications.
@@ -67,7 +67,7 @@ type transactCall[In, Out, Tx any] struct {
 	called bool // fn has run in an earlier try
 }
 
-// usedName is a member of dbcommit.Attempt.Finished.
+// usedName is a member of txtracker.Attempt.Finished.
 type usedName string
 
 func transactOnce[In, Out, Tx any](
@@ -115,7 +115,7 @@ func (c *transactCall[In, Out, Tx]) prepare() (err error) {
 	if sdkInternals.HasExternal(out) {
 		return invalid("the result type %v refers to external data, which could be deleted before the record", out)
 	}
-	if c.sum, err = fields.Sum(c.in); err != nil {
+	if c.sum, err = fieldcompat.Sum(c.in); err != nil {
 		return invalid("input: %v", err)
 	}
 	return nil
@@ -168,7 +168,7 @@ func (c *transactCall[In, Out, Tx]) checkInputIntact() error {
 	if !c.called {
 		return nil
 	}
-	if sum, err := fields.Sum(c.in); err != nil || sum != c.sum {
+	if sum, err := fieldcompat.Sum(c.in); err != nil || sum != c.sum {
 		return errors.New("the transaction was aborted, and cannot be repeated in this attempt, because the " +
 			"function has modified its input: let it work on a copy")
 	}

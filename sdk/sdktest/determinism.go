@@ -10,7 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/journalcopy"
+	"github.com/fanfold/fanfold/sdk/internal/journalexport"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -30,7 +30,7 @@ const (
 
 // finishedRun is a run of a strict function that has returned.
 type finishedRun struct {
-	journal *journalcopy.Journal
+	journal *journalexport.Journal
 	outcome replay.Outcome
 }
 
@@ -65,7 +65,7 @@ func (h *harness) keepRun(ctx context.Context, o replay.Outcome) {
 	if err != nil || i < 0 { // the attempt was canceled, or has recorded nothing
 		return
 	}
-	journal, err := journalcopy.Read(ctx, h.client, job, i)
+	journal, err := journalexport.Read(ctx, h.client, job, i)
 	if err != nil {
 		return
 	}

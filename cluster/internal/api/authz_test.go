@@ -15,7 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
-	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
+	"github.com/fanfold/fanfold/cluster/internal/jobdetail"
 	"github.com/fanfold/fanfold/cluster/internal/sso"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
@@ -166,9 +166,9 @@ func TestJobTrace_StaysInTheScope(t *testing.T) {
 				namespace, id string
 				allowed       bool
 			}{{"eu", mine, true}, {"us", theirs, false}, {"eu", theirs, false}} {
-				reader := api.(jobtrace.Reader)
+				reader := api.(jobdetail.Reader)
 				_, traceErr := reader.TraceJob(r.Context(), c.namespace, c.id)
-				valueErr := reader.CopyStepValue(r.Context(), jobtrace.Value{Namespace: c.namespace, Job: c.id}, io.Discard)
+				valueErr := reader.CopyStepValue(r.Context(), jobdetail.Value{Namespace: c.namespace, Job: c.id}, io.Discard)
 				if tried++; (traceErr == nil) != c.allowed || (valueErr == nil) != c.allowed {
 					t.Errorf("%+v: %v, %v", c, traceErr, valueErr)
 				}

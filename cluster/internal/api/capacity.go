@@ -12,7 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
-	"github.com/fanfold/fanfold/cluster/internal/capacity"
+	"github.com/fanfold/fanfold/cluster/internal/resourcelimit"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -33,8 +33,8 @@ var errNoMemory = &fsm.Refusal{Code: fsm.CodeOverloaded, RetryAfterMS: memoryRet
 
 type transferKey struct{}
 
-func transferOf(ctx context.Context) *capacity.Transfer {
-	t, _ := ctx.Value(transferKey{}).(*capacity.Transfer)
+func transferOf(ctx context.Context) *resourcelimit.Transfer {
+	t, _ := ctx.Value(transferKey{}).(*resourcelimit.Transfer)
 	return t
 }
 
@@ -71,7 +71,7 @@ func (s *server) withCapacity(next http.Handler) http.Handler {
 }
 
 // admitBody reserves the memory for a request's body, or has each of its messages reserve it.
-func (s *server) admitBody(t *capacity.Transfer, r *http.Request) error {
+func (s *server) admitBody(t *resourcelimit.Transfer, r *http.Request) error {
 	kind := r.Header.Get("Content-Type")
 	switch limit := s.cfg.Memory.MaxBody(); {
 	case strings.HasPrefix(r.URL.Path, "/hooks/"): // has its own limits, and needs no token
@@ -90,12 +90,12 @@ func (s *server) admitBody(t *capacity.Transfer, r *http.Request) error {
 func isCall(path string) bool { return strings.HasPrefix(path, "/"+apiv1connect.FanfoldName+"/") }
 
 // streamCaller reports whether a request is a stream that lasts indefinitely, and who opens it.
-func (s *server) streamCaller(r *http.Request) (c capacity.Caller, lasts bool) {
+func (s *server) streamCaller(r *http.Request) (c resourcelimit.Caller, lasts bool) {
 	switch path := r.URL.Path; {
 	case path == apiv1connect.FanfoldWorkProcedure:
 		return workerCaller(r.Header.Get(wire.ResumeHeader) != ""), true
 	case isLeaderStream(path), isReflection(path), s.isLivePage(r):
-		return capacity.Client, true
+		return resourcelimit.Client, true
 	}
 	return 0, false
 }
@@ -105,11 +105,11 @@ func (s *server) isLivePage(r *http.Request) bool {
 	return s.cfg.Pages != nil && strings.HasPrefix(r.URL.Path, s.cfg.PagesPath) && r.URL.Query().Has("live")
 }
 
-func workerCaller(hasSession bool) capacity.Caller {
+func workerCaller(hasSession bool) resourcelimit.Caller {
 	if hasSession {
-		return capacity.ResumingWorker
+		return resourcelimit.ResumingWorker
 	}
-	return capacity.Worker
+	return resourcelimit.Worker
 }
 
 // beginPoll counts a call as a stream if it is a long poll. The caller must call end.
@@ -117,7 +117,7 @@ func (s *server) beginPoll(ctx context.Context, request any) (end func(), err er
 	if q, ok := request.(interface{ GetWaitMs() int64 }); !ok || q.GetWaitMs() <= 0 {
 		return func() {}, nil
 	}
-	caller := capacity.Client
+	caller := resourcelimit.Client
 	if q, ok := request.(*apiv1.PollWorkRequest); ok {
 		caller = workerCaller(q.GetHello().GetSession() != 0)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
-	"github.com/fanfold/fanfold/cluster/internal/tokenprobe"
+	"github.com/fanfold/fanfold/cluster/internal/authprobe"
 	"github.com/fanfold/fanfold/cluster/secret"
 	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/engine"
@@ -68,7 +68,7 @@ func (s *server) ClusterStatus(
 			setResponseHeader(ctx, secret.FileHeader, state)
 		}
 	}
-	setResponseHeader(ctx, tokenprobe.ChecksHeader, "1")
+	setResponseHeader(ctx, authprobe.ChecksHeader, "1")
 	setResponseHeader(ctx, MinVersionHeader, strconv.Itoa(int(st.MinVersion)))
 	return res, nil
 }

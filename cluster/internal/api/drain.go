@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
-	"github.com/fanfold/fanfold/cluster/internal/conndrain"
+	"github.com/fanfold/fanfold/cluster/internal/connrecycle"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -14,7 +14,7 @@ var errDrained = &fsm.Refusal{
 	Message: "this node has dropped a secret, and closes the connections that were made before: connect again",
 }
 
-func isDraining(ctx context.Context) bool { return conndrain.Started(ctx).Err() != nil }
+func isDraining(ctx context.Context) bool { return connrecycle.Started(ctx).Err() != nil }
 
 // untilDrained serves one of the leader's streams, and ends it when its connection is drained.
 func untilDrained(ctx context.Context, serve func(context.Context) error) error {
@@ -23,7 +23,7 @@ func untilDrained(ctx context.Context, serve func(context.Context) error) error 
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(conndrain.Started(ctx), cancel)()
+	defer context.AfterFunc(connrecycle.Started(ctx), cancel)()
 	err := serve(ctx)
 	if err != nil && isDraining(ctx) {
 		return errDrained // a client would take "canceled" as final
@@ -39,7 +39,7 @@ func stopServingWhenDrained(ctx context.Context) (_ context.Context, release fun
 		return ctx, func() {}
 	}
 	serving, cancel := context.WithCancel(serving)
-	stop := context.AfterFunc(conndrain.Started(ctx), cancel)
+	stop := context.AfterFunc(connrecycle.Started(ctx), cancel)
 	return context.WithValue(ctx, servingKey{}, serving), func() {
 		stop()
 		cancel()

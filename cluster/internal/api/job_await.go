@@ -11,7 +11,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
-	"github.com/fanfold/fanfold/cluster/internal/capacity"
+	"github.com/fanfold/fanfold/cluster/internal/resourcelimit"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -214,7 +214,7 @@ func (a *awaitCall) sendSuccesses(
 ) (rest []fsm.JobID, err error) {
 	out := a.s.newResultBatcher(stream)
 	defer out.turn.End()
-	jobs, err := capacity.ReadInTurn(ctx, &out.turn, func() ([]fsm.Finished, int, error) {
+	jobs, err := resourcelimit.ReadInTurn(ctx, &out.turn, func() ([]fsm.Finished, int, error) {
 		jobs, err := a.s.host.Machine().Peek(ids, out.target)
 		return jobs, resultsSize(jobs), err
 	})
@@ -351,7 +351,7 @@ func (a *awaitCall) resultOf(
 	if !open {
 		return nil, nil
 	}
-	res, err := capacity.ReadInTurn(ctx, &out.turn, func() (*apiv1.JobResult, int, error) {
+	res, err := resourcelimit.ReadInTurn(ctx, &out.turn, func() (*apiv1.JobResult, int, error) {
 		res, err := finalResult(v, id, ns)
 		return res, out.size + len(res.GetResult()), err
 	})

@@ -13,7 +13,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
-	"github.com/fanfold/fanfold/cluster/internal/capacity"
+	"github.com/fanfold/fanfold/cluster/internal/resourcelimit"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -235,7 +235,7 @@ func TestAwaitJobs_AJobThatIsRetriedBeforeItsEndIsToldIsWaitedForAgain(t *testin
 		t.Fatal(err)
 	}
 	eng := w.leader.eng.Load()
-	s := &server{host: w.leader, cfg: Config{Memory: capacity.NewMemory(capacity.NewPlan(0, 0))}}
+	s := &server{host: w.leader, cfg: Config{Memory: resourcelimit.NewMemory(resourcelimit.NewPlan(0, 0))}}
 	a := s.newAwaitCall(eng)
 	a.pending[id] = "default"
 	defer a.waiter.Close()

@@ -11,8 +11,8 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
-	"github.com/fanfold/fanfold/cluster/internal/capacity"
-	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
+	"github.com/fanfold/fanfold/cluster/internal/jobdetail"
+	"github.com/fanfold/fanfold/cluster/internal/resourcelimit"
 	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -126,7 +126,7 @@ func (s *server) readJob(ctx context.Context, v *fsm.View, q *apiv1.GetJobReques
 	if q.GetWithResult() && j.State.Ended() {
 		turn := s.cfg.Memory.NewTurn()
 		defer turn.End()
-		res.Result, err = capacity.ReadInTurn(ctx, &turn, func() (*apiv1.JobResult, int, error) {
+		res.Result, err = resourcelimit.ReadInTurn(ctx, &turn, func() (*apiv1.JobResult, int, error) {
 			result, err := convert.JobResult(v, j)
 			return result, len(result.GetResult()), err
 		})
@@ -134,21 +134,21 @@ func (s *server) readJob(ctx context.Context, v *fsm.View, q *apiv1.GetJobReques
 	return res, err
 }
 
-var _ jobtrace.Reader = (*server)(nil)
+var _ jobdetail.Reader = (*server)(nil)
 
 // TraceJob serves the dashboard. It needs the permissions of GetJob.
-func (s *server) TraceJob(ctx context.Context, namespace, id string) (*jobtrace.Trace, error) {
+func (s *server) TraceJob(ctx context.Context, namespace, id string) (*jobdetail.Trace, error) {
 	q := &apiv1.GetJobRequest{Id: id, Namespace: namespace}
 	if err := s.authorize(ctx, q); err != nil {
 		return nil, s.fail(err)
 	}
-	trace, err := withView(ctx, s, q, func(v *fsm.View, q *apiv1.GetJobRequest) (*jobtrace.Trace, error) {
+	trace, err := withView(ctx, s, q, func(v *fsm.View, q *apiv1.GetJobRequest) (*jobdetail.Trace, error) {
 		return s.traceJob(ctx, v, q)
 	})
 	return trace, s.fail(err)
 }
 
-func (s *server) traceJob(ctx context.Context, v *fsm.View, q *apiv1.GetJobRequest) (*jobtrace.Trace, error) {
+func (s *server) traceJob(ctx context.Context, v *fsm.View, q *apiv1.GetJobRequest) (*jobdetail.Trace, error) {
 	res, err := s.readJob(ctx, v, q)
 	if err != nil {
 		return nil, err
@@ -158,10 +158,10 @@ func (s *server) traceJob(ctx context.Context, v *fsm.View, q *apiv1.GetJobReque
 	if err != nil {
 		return nil, err
 	}
-	trace := &jobtrace.Trace{Job: res.GetJob(), Steps: make([]jobtrace.Step, len(steps))}
+	trace := &jobdetail.Trace{Job: res.GetJob(), Steps: make([]jobdetail.Step, len(steps))}
 	for i, from := range steps {
 		to := &trace.Steps[i]
-		*to = jobtrace.Step{BeganMS: from.BeganMS, EndedMS: from.EndedMS, Sampled: from.Sampled, ChildCount: from.ChildCount}
+		*to = jobdetail.Step{BeganMS: from.BeganMS, EndedMS: from.EndedMS, Sampled: from.Sampled, ChildCount: from.ChildCount}
 		for _, child := range from.Children {
 			to.Children = append(to.Children, child.ID.String())
 		}
@@ -186,7 +186,7 @@ func (s *server) traceJob(ctx context.Context, v *fsm.View, q *apiv1.GetJobReque
 }
 
 // CopyStepValue serves the dashboard. It needs the permissions of ReadValue.
-func (s *server) CopyStepValue(ctx context.Context, of jobtrace.Value, w io.Writer) error {
+func (s *server) CopyStepValue(ctx context.Context, of jobdetail.Value, w io.Writer) error {
 	if err := s.authorize(ctx, &apiv1.ReadValueRequest{Id: of.Job, Namespace: of.Namespace}); err != nil {
 		return s.fail(err)
 	}

@@ -1,7 +1,7 @@
 package api
 
 import (
-	"github.com/fanfold/fanfold/cluster/internal/capacity"
+	"github.com/fanfold/fanfold/cluster/internal/resourcelimit"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -18,7 +18,7 @@ func resultsSize(jobs []fsm.Finished) (size int) {
 // resultBatcher groups results into messages of about target bytes.
 type resultBatcher struct {
 	stream  resultSender
-	turn    capacity.Turn // for reading the results of one message
+	turn    resourcelimit.Turn // for reading the results of one message
 	target  int
 	results []*apiv1.JobResult
 	size    int

@@ -15,15 +15,15 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
 	"github.com/fanfold/fanfold/cluster/internal/api/inbound"
-	"github.com/fanfold/fanfold/cluster/internal/api/signaltypes"
-	"github.com/fanfold/fanfold/cluster/internal/capacity"
+	"github.com/fanfold/fanfold/cluster/internal/api/signalexamples"
+	"github.com/fanfold/fanfold/cluster/internal/datanotices"
 	"github.com/fanfold/fanfold/cluster/internal/httpapi"
 	"github.com/fanfold/fanfold/cluster/internal/jobindex"
 	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
-	"github.com/fanfold/fanfold/cluster/internal/notices"
 	"github.com/fanfold/fanfold/cluster/internal/openapi"
 	"github.com/fanfold/fanfold/cluster/internal/problems"
 	"github.com/fanfold/fanfold/cluster/internal/reqlimit"
+	"github.com/fanfold/fanfold/cluster/internal/resourcelimit"
 	"github.com/fanfold/fanfold/cluster/internal/sso"
 	"github.com/fanfold/fanfold/cluster/internal/strictjson"
 	"github.com/fanfold/fanfold/cluster/tzdata"
@@ -83,8 +83,8 @@ type Config struct {
 	Faults Faults
 	// Streams and Memory limit all requests together. Default: the limits of a node with ample
 	// resources.
-	Streams *capacity.Streams
-	Memory  *capacity.Memory
+	Streams *resourcelimit.Streams
+	Memory  *resourcelimit.Memory
 	// NoAudit disables the audit log.
 	NoAudit bool
 	// IgnoreTokens accepts calls without a token even if the cluster has tokens.
@@ -116,18 +116,18 @@ type server struct {
 	logger  *slog.Logger
 	graphs  *graphCache
 	peers   *peers
-	pacer   *capacity.Pacer
+	pacer   *resourcelimit.Pacer
 	workers workerCache
 	finder  *jobindex.TextIndex
 	jobs    *jobindex.Index
 	census  problems.Paced[[]*fsm.RouteCensus]
 	auth    *authz.Authenticator
 
-	childNotices notices.Children
+	childNotices datanotices.Children
 	noticedRuns  problems.Paced[problems.NoticedRuns]
 
 	viewStreams streamCounts
-	signalTypes signaltypes.Registry
+	signalTypes signalexamples.Registry
 	slowUploads slowUploads
 
 	backupMS atomic.Int64 // when it last served a backup
@@ -151,10 +151,10 @@ func New(h Host, cfg Config) http.Handler {
 		cfg.History = metrichistory.New()
 	}
 	if cfg.Streams == nil {
-		cfg.Streams = capacity.NewStreams(capacity.NewPlan(0, 0))
+		cfg.Streams = resourcelimit.NewStreams(resourcelimit.NewPlan(0, 0))
 	}
 	if cfg.Memory == nil {
-		cfg.Memory = capacity.NewMemory(capacity.NewPlan(0, 0))
+		cfg.Memory = resourcelimit.NewMemory(resourcelimit.NewPlan(0, 0))
 	}
 	if cfg.Zones == nil {
 		cfg.Zones = tzdata.Newest
@@ -174,7 +174,7 @@ func New(h Host, cfg Config) http.Handler {
 		cfg:    cfg,
 		logger: cfg.Logger,
 		graphs: newGraphCache(),
-		pacer:  capacity.NewPacer(),
+		pacer:  resourcelimit.NewPacer(),
 		peers:  newPeers(cfg.Client),
 		finder: jobindex.NewText(func() *fsm.View { return h.Machine().View() }),
 		jobs:   jobindex.New(h.Machine),

@@ -14,7 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
-	"github.com/fanfold/fanfold/cluster/internal/capacity"
+	"github.com/fanfold/fanfold/cluster/internal/resourcelimit"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -229,9 +229,9 @@ var _ = declare("SubmitStream", policy{roles: authz.Submit, scope: authz.PerJob}
 // node that is short of room for streams ends the stream after one message.
 func (s *server) SubmitStream(ctx context.Context, stream *submitStream) error {
 	serving := ctx.Value(servingKey{}).(context.Context)
-	lasts := s.cfg.Streams.Open(capacity.Submitter)
+	lasts := s.cfg.Streams.Open(resourcelimit.Submitter)
 	if lasts {
-		defer s.cfg.Streams.Close(capacity.Submitter)
+		defer s.cfg.Streams.Close(resourcelimit.Submitter)
 	} else {
 		var cancel context.CancelFunc
 		serving, cancel = context.WithTimeout(serving, submitTimeout)

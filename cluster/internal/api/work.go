@@ -14,7 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
-	"github.com/fanfold/fanfold/cluster/internal/capacity"
+	"github.com/fanfold/fanfold/cluster/internal/resourcelimit"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -92,7 +92,7 @@ func (w *workerConn) watchSends(send func(*apiv1.WorkResponse) error) func(*apiv
 
 // detach ends a Work stream. A worker that has stopped reading may only be busy, and one whose
 // connection is drained needs time for a handshake, together with all others.
-func (w *workerConn) detach(ctx context.Context, transfer *capacity.Transfer) {
+func (w *workerConn) detach(ctx context.Context, transfer *resourcelimit.Transfer) {
 	if w.stalled || isDraining(ctx) || (transfer != nil && transfer.Aborted()) {
 		w.out.Abandon()
 	} else {

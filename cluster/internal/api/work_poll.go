@@ -8,7 +8,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
-	"github.com/fanfold/fanfold/cluster/internal/conndrain"
+	"github.com/fanfold/fanfold/cluster/internal/connrecycle"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -115,7 +115,7 @@ func (w *workerConn) gather(ctx context.Context, wait time.Duration, known map[f
 			return all, nil
 		case <-nodeStopping(ctx):
 			return all, nil
-		case <-conndrain.Started(ctx).Done():
+		case <-connrecycle.Started(ctx).Done():
 			return all, nil
 		case <-ctx.Done():
 			return all, context.Cause(ctx)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/fanfold/fanfold/cluster/internal/retrywarning"
+	"github.com/fanfold/fanfold/cluster/internal/bulkwarning"
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -123,7 +123,7 @@ func (p page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
 	case p.Action == fsmpb.Bulk_RETRY && p.rejectsRetry(c):
 		// The operation may reach the job after its compensation has finished.
 		if warning := c.RetryWarning(nil); warning != "" {
-			p.warn(c, retrywarning.IfCompensated+warning)
+			p.warn(c, bulkwarning.IfCompensated+warning)
 		}
 		return true
 	case p.Action == fsmpb.Bulk_DELETE && c.KeptForParent(p.effects.selects):
@@ -173,7 +173,7 @@ func (p page) warn(c fsm.Candidate, warning string) {
 	p.res.Warned++
 	id := c.ID.String()
 	text := "job " + id + ": " + strings.TrimPrefix(warning, "job "+id+" was ")
-	p.res.LastWarning = retrywarning.Combine(p.res.LastWarning, text, p.Action == fsmpb.Bulk_RETRY)
+	p.res.LastWarning = bulkwarning.Combine(p.res.LastWarning, text, p.Action == fsmpb.Bulk_RETRY)
 }
 
 // warning returns what the effects do not say about a selected job, or "".

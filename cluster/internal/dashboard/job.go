@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/drawing"
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/items"
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/jobtree"
-	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
+	"github.com/fanfold/fanfold/cluster/internal/jobdetail"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -238,7 +238,7 @@ const maxSlowestSelected = 5
 
 // rootTrace is traceJob for the job that a user has asked for, which may have been submitted so
 // recently that only the leader has it.
-func (d *dashboard) rootTrace(ctx context.Context, id, ns string) (*jobtrace.Trace, error) {
+func (d *dashboard) rootTrace(ctx context.Context, id, ns string) (*jobdetail.Trace, error) {
 	trace, err := d.traceJob(ctx, id, ns)
 	if connect.CodeOf(err) == connect.CodeNotFound {
 		return d.bareTrace(ctx, id, ns)
@@ -246,20 +246,20 @@ func (d *dashboard) rootTrace(ctx context.Context, id, ns string) (*jobtrace.Tra
 	return trace, err
 }
 
-func (d *dashboard) traceJob(ctx context.Context, id, ns string) (*jobtrace.Trace, error) {
-	if reader, ok := d.api.(jobtrace.Reader); ok {
+func (d *dashboard) traceJob(ctx context.Context, id, ns string) (*jobdetail.Trace, error) {
+	if reader, ok := d.api.(jobdetail.Reader); ok {
 		return reader.TraceJob(ctx, ns, id)
 	}
 	return d.bareTrace(ctx, id, ns)
 }
 
 // bareTrace returns a job without the history of its steps.
-func (d *dashboard) bareTrace(ctx context.Context, id, ns string) (*jobtrace.Trace, error) {
+func (d *dashboard) bareTrace(ctx context.Context, id, ns string) (*jobdetail.Trace, error) {
 	j, err := d.getJob(ctx, id, ns)
 	if err != nil {
 		return nil, err
 	}
-	return &jobtrace.Trace{Job: j, Steps: make([]jobtrace.Step, len(j.GetSteps()))}, nil
+	return &jobdetail.Trace{Job: j, Steps: make([]jobdetail.Step, len(j.GetSteps()))}, nil
 }
 
 // getJob reads a job from this node's state, or from the leader's if this node does not have it

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/jobtree"
-	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
+	"github.com/fanfold/fanfold/cluster/internal/jobdetail"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -18,7 +18,7 @@ type treeSource struct {
 	namespace string
 }
 
-func (s treeSource) Job(id string) (*jobtrace.Trace, error) {
+func (s treeSource) Job(id string) (*jobdetail.Trace, error) {
 	return s.d.traceJob(s.ctx, id, s.namespace)
 }
 

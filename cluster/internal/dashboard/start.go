@@ -11,7 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
+	"github.com/fanfold/fanfold/cluster/internal/jobdetail"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -27,7 +27,7 @@ const (
 type startView struct {
 	Form             url.Values // the prefilled values
 	Like             *apiv1.JobStatus
-	Again            *jobtrace.Trace   // Like, if the new job inherits its settings
+	Again            *jobdetail.Trace  // Like, if the new job inherits its settings
 	Warnings         []string          // about the work of Again that would be done twice
 	Search           *unfinishedSearch // for Like
 	Cut              bool              // the input of Like is too large for a form

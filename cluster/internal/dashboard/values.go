@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
+	"github.com/fanfold/fanfold/cluster/internal/jobdetail"
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -128,7 +128,7 @@ func (d *dashboard) jobValues(ctx context.Context, j *apiv1.JobStatus) (v jobVal
 
 // readStepValues reads the input and the result of a step or item, as far as they exist.
 func (d *dashboard) readStepValues(ctx context.Context, v *taskView, cache *itemInput) {
-	of := jobtrace.Value{Namespace: v.Job.GetNamespace(), Job: v.Job.GetId(), Step: v.Step.GetName()}
+	of := jobdetail.Value{Namespace: v.Job.GetNamespace(), Job: v.Job.GetId(), Step: v.Step.GetName()}
 	if v.Step.GetKind() != "map" && v.Step.GetKind() != "fold" {
 		v.Shard = ""
 	}
@@ -162,8 +162,8 @@ func hasInput(j *apiv1.JobStatus, s *apiv1.StepStatus) bool {
 	})
 }
 
-func (d *dashboard) stepValue(ctx context.Context, of jobtrace.Value) (value, error) {
-	reader, ok := d.api.(jobtrace.Reader)
+func (d *dashboard) stepValue(ctx context.Context, of jobdetail.Value) (value, error) {
+	reader, ok := d.api.(jobdetail.Reader)
 	if !ok {
 		return value{}, errors.ErrUnsupported
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/diskwatchdog"
 )
 
 // targets are the directories that a restore has locked and marked as unfinished, parents first.
@@ -50,7 +50,7 @@ func checkTarget(dir string) error {
 		// A new volume has the first, and a restore that ended before its mark leaves the second.
 		harmless := name == "lost+found" || name == datadir.LockFile
 		// An older release ignores the mark, and an operator may copy a node's files beside it.
-		nodeHasRun := name == diskguard.BallastFile || name == datadir.HistoryFile
+		nodeHasRun := name == diskwatchdog.BallastFile || name == datadir.HistoryFile
 		switch {
 		case marked && nodeHasRun:
 			return fmt.Errorf("%s is marked as an unfinished restore, but has the files of a node that has run: "+

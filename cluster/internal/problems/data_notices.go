@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fanfold/fanfold/cluster/internal/datanotices"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
-	"github.com/fanfold/fanfold/cluster/internal/notices"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -26,7 +26,7 @@ type noticedRun struct {
 	incomplete bool // it has map-reduces, and not all of its jobs were read
 }
 
-func newNoticedRun(tick fsm.TickView, family notices.Family) noticedRun {
+func newNoticedRun(tick fsm.TickView, family datanotices.Family) noticedRun {
 	r := noticedRun{TickView: tick, incomplete: family.Incomplete && len(family.Jobs) > 0}
 	for _, j := range family.Jobs {
 		r.skipped += j.Skipped
@@ -50,7 +50,7 @@ type recentNotices struct {
 // readRecent takes the newest run of each schedule first, because the reader has a limit.
 func (f *Facts) readRecent(v *fsm.View) recentNotices {
 	r := recentNotices{runs: map[fsm.JobID]noticedRun{}, mapReduce: map[string]bool{}, search: map[string]bool{}}
-	reader := notices.Reader{View: v}
+	reader := datanotices.Reader{View: v}
 	for age := range recentRuns {
 		for _, s := range f.Schedules {
 			if age >= len(s.Recent) || s.Recent[age].Job.IsZero() {
@@ -85,7 +85,7 @@ func (f *Facts) hasMapReduces(v *fsm.View, r recentNotices) bool {
 		return true
 	}
 	tasks := slices.Collect(maps.Keys(v.Machine.LastSuccesses(f.Namespace)))
-	return slices.ContainsFunc(tasks, notices.IsPlan)
+	return slices.ContainsFunc(tasks, datanotices.IsPlan)
 }
 
 // mayHaveOlderRuns is false once the oldest run that a schedule remembers has expired, as is usual

@@ -3,7 +3,7 @@ package problems
 import (
 	"slices"
 
-	"github.com/fanfold/fanfold/cluster/internal/notices"
+	"github.com/fanfold/fanfold/cluster/internal/datanotices"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -40,7 +40,7 @@ func (f *Facts) searchRuns(v *fsm.View, schedules map[string]bool) (map[string][
 		if len(noticed[j.Schedule]) == maxNoticedRuns {
 			return
 		}
-		reader := notices.Reader{View: v, Thorough: true}
+		reader := datanotices.Reader{View: v, Thorough: true}
 		run := newNoticedRun(fsm.TickView{TickMS: j.TickMS, AtMS: j.CreatedMS, Job: j.ID}, reader.Family(j.ID))
 		if run.notices > 0 || run.incomplete {
 			noticed[j.Schedule] = append(noticed[j.Schedule], run)

@@ -5,14 +5,14 @@ import (
 	"io"
 	"syscall"
 
-	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/diskwatchdog"
 )
 
 // sink builds a state from the leader's snapshot as the bytes arrive.
 type sink struct {
 	store       *SnapshotStore
 	index, term uint64
-	space       diskguard.SpaceGuard
+	space       diskwatchdog.SpaceGuard
 	local       bool // the state was flushed, and no bytes are written
 
 	to    *io.PipeWriter // nil before the first write

@@ -26,7 +26,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/diskwatchdog"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -43,7 +43,7 @@ type Replica struct {
 	disk       vfs.FS // dir.FS under the watchdog, for the machine
 	options    fsm.Options
 	logger     *slog.Logger
-	watch      *diskguard.Watchdog
+	watch      *diskwatchdog.Watchdog
 	fail       func(code int, reason string)
 	applying   atomic.Pointer[[]*raft.Log] // entries being applied
 	AfterApply func()                      // called after commands were applied; set it before Raft starts
@@ -62,7 +62,7 @@ type Replica struct {
 
 // Open opens the current state in dir. The replica calls fail with an exit code when the process
 // must stop.
-func Open(dir *datadir.StateDir, options fsm.Options, logger *slog.Logger, watch *diskguard.Watchdog,
+func Open(dir *datadir.StateDir, options fsm.Options, logger *slog.Logger, watch *diskwatchdog.Watchdog,
 	fail func(int, string)) (*Replica, error) {
 	current, err := dir.Current()
 	if err != nil {
@@ -243,7 +243,7 @@ func (r *Replica) write(what string, do func(*fsm.Machine) error) error {
 		defer func() {
 			if v := recover(); v != nil {
 				stack := string(debug.Stack())
-				diskguard.BestEffort(func() { r.logger.Error("panic while applying a log entry", "panic", v, "stack", stack) })
+				diskwatchdog.BestEffort(func() { r.logger.Error("panic while applying a log entry", "panic", v, "stack", stack) })
 				err = r.exitAtEntry(m, exit.Invariant, fmt.Sprintf("panicked (%v)", v))
 			}
 		}()

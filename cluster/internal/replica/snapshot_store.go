@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/diskwatchdog"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -82,7 +82,7 @@ func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 // one from the leader, whose bytes are written to the sink.
 func (s *SnapshotStore) Create(_ raft.SnapshotVersion, index, term uint64, _ raft.Configuration, _ uint64,
 	_ raft.Transport) (raft.SnapshotSink, error) {
-	return &sink{store: s, index: index, term: term, space: diskguard.NewSpaceGuard(s.replica.dir.FS, s.replica.dir.Path)}, nil
+	return &sink{store: s, index: index, term: term, space: diskwatchdog.NewSpaceGuard(s.replica.dir.FS, s.replica.dir.Path)}, nil
 }
 
 // TakeReceived returns the state that was received, or nil. The caller must discard it.

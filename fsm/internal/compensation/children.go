@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
@@ -66,7 +66,7 @@ func mayNeedCompensation(t *txn.Tx, j *job.Job, i uint32, id record.JobID) bool 
 		return kind == dag.StepJob && j.Steps[i].State == record.TaskSuccess && t.Get(keyPurgedChild(j.ID, id)) == nil
 	case !child.Plan.Graph.Compensable():
 		return false
-	case child.State == record.JobSuccess || !child.State.Ended() || uncertain.KeepsEffects(t, child):
+	case child.State == record.JobSuccess || !child.State.Ended() || uncertaineffect.KeepsEffects(t, child):
 		return true
 	}
 	state := recordOf(t, child).State
@@ -267,7 +267,7 @@ func collect(t *txn.Tx, by *job.Job, i uint32, id record.JobID, p *progress) (ov
 		return true
 	}
 	// It may have been retried after its parent was purged, or have been busy with its finally steps.
-	if !child.State.Ended() || uncertain.KeepsEffects(t, child) {
+	if !child.State.Ended() || uncertaineffect.KeepsEffects(t, child) {
 		compensateChild(t, by, id)
 	}
 	switch u := recordOf(t, child); {

@@ -23,7 +23,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
@@ -292,7 +292,7 @@ func markCompensated(t *txn.Tx, j *job.Job, u *job.Compensation, by *job.Job) {
 // markStep records that step n of j has been compensated.
 func markStep(t *txn.Tx, j *job.Job, u *job.Compensation, n uint32) {
 	if !j.Steps[n].Compensated() { // a function has many steps in its compensation job
-		uncertain.Compensated(t, j, n)
+		uncertaineffect.Compensated(t, j, n)
 	}
 	if u.UncertainOnly && keepsResult(t, j, n) {
 		return
@@ -345,7 +345,7 @@ func JobReopened(t *txn.Tx, j *job.Job) {
 		id, state = record.JobID(j.Opts.UndoOf), job.CompensationRunning
 	} else if !j.Plan.Graph.Compensable() {
 		return
-	} else if uncertain.KeepsEffects(t, j) {
+	} else if uncertaineffect.KeepsEffects(t, j) {
 		t.Del(job.KeyKeepsEffects(id))
 	}
 	u := job.ReadCompensation(t, id)

@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
@@ -66,7 +66,7 @@ func callNeedsCompensation(t *txn.Tx, j *job.Job, i uint32, n uint64, e *job.Ent
 		return e.Finished() && e.Err == nil // collect reports whether it was purged too early
 	case !child.Plan.Graph.Compensable():
 		return false
-	case !child.State.Ended(), uncertain.KeepsEffects(t, child):
+	case !child.State.Ended(), uncertaineffect.KeepsEffects(t, child):
 		return true
 	case child.State == record.JobSuccess:
 		return child.NeedsCompensation(t)

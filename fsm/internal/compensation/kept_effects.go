@@ -4,7 +4,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
@@ -31,7 +31,7 @@ func inheritKeptEffects(t *txn.Tx, j *job.Job) {
 // child's effects stay.
 func revertKeptEffects(t *txn.Tx, child *job.Job, u *job.Compensation) {
 	isIdle := u.State == 0 || u.State == job.CompensationDone
-	if !isIdle || !uncertain.KeepsEffects(t, child) {
+	if !isIdle || !uncertaineffect.KeepsEffects(t, child) {
 		return
 	}
 	t.Del(job.KeyKeepsEffects(child.ID))

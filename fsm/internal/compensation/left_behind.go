@@ -4,7 +4,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
@@ -15,7 +15,7 @@ import (
 // leftBehind returns the scope of those tasks, and whether there are any.
 func leftBehind(t *txn.Tx, j *job.Job) (s scope, found bool) {
 	for _, i := range j.Plan.UndoUncertain {
-		if !uncertain.LeftBehind(t, j, i) {
+		if !uncertaineffect.LeftBehind(t, j, i) {
 			continue
 		}
 		if !found {
@@ -41,6 +41,6 @@ func keepsResult(t *txn.Tx, j *job.Job, i uint32) bool {
 // reportUncompensated tells the ancestors of an ended job, and the list of problems, what it has
 // left uncompensated.
 func reportUncompensated(t *txn.Tx, j *job.Job, first bool) {
-	uncertain.JobSettled(t, j, workflow.AttachedAncestors(t, j), first)
-	uncertain.Index(t, j)
+	uncertaineffect.JobSettled(t, j, workflow.AttachedAncestors(t, j), first)
+	uncertaineffect.Index(t, j)
 }

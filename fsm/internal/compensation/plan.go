@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
@@ -35,7 +35,7 @@ func (s scope) lastStep(t *txn.Tx, j *job.Job) int {
 	switch {
 	case s.from != nil:
 		return int(s.from.Step)
-	case uncertain.KeepsEffects(t, j):
+	case uncertaineffect.KeepsEffects(t, j):
 		return -1
 	}
 	return len(j.Steps) - 1

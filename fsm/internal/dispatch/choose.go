@@ -1,7 +1,7 @@
 package dispatch
 
 import (
-	"github.com/fanfold/fanfold/fsm/internal/keywindow"
+	"github.com/fanfold/fanfold/fsm/internal/headcache"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 )
 
@@ -11,7 +11,7 @@ import (
 // pick is a task that can be granted, with the slots that would take it and its sort keys.
 type pick struct {
 	lane  *Lane
-	head  keywindow.Item
+	head  headcache.Item
 	slots *SlotGroup
 	rank  int64
 	tag   uint64
@@ -20,7 +20,7 @@ type pick struct {
 
 // rank returns a task's virtual deadline: the start of its wait plus one aging period for each
 // priority level. The order by rank does not change with time, and starves no task.
-func (l *Lane) rank(i keywindow.Item, ageing int64) int64 {
+func (l *Lane) rank(i headcache.Item, ageing int64) int64 {
 	return meta.SeqTimeMS(i.Minor) + int64(l.priority-1)*ageing
 }
 
@@ -37,9 +37,9 @@ func (p *pick) before(o *pick) bool {
 
 // choose returns the next task of q that one of the free slot groups offers and that no limit
 // throttles, and that slot group. The lane is nil if there is no such task.
-func (d *Dispatcher) choose(q *Queue, free []*SlotGroup) (*Lane, keywindow.Item, *SlotGroup) {
+func (d *Dispatcher) choose(q *Queue, free []*SlotGroup) (*Lane, headcache.Item, *SlotGroup) {
 	if q.Paused || len(free) == 0 {
-		return nil, keywindow.Item{}, nil
+		return nil, headcache.Item{}, nil
 	}
 	d.granter.BeginChoice(q)
 	prefetch := d.mayPrefetch(q)
@@ -48,7 +48,7 @@ func (d *Dispatcher) choose(q *Queue, free []*SlotGroup) (*Lane, keywindow.Item,
 	p := d.chooseAmong(q, classes, free, prefetch)
 	d.granter.EndChoice()
 	if p == nil {
-		return nil, keywindow.Item{}, nil
+		return nil, headcache.Item{}, nil
 	}
 	return p.lane, p.head, p.slots
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/internal/keywindow"
-	"github.com/fanfold/fanfold/fsm/internal/ordered"
+	"github.com/fanfold/fanfold/fsm/internal/btree"
+	"github.com/fanfold/fanfold/fsm/internal/headcache"
 )
 
 // IndexThreshold is the number of classes above which a queue gets a classIndex. Below it, visiting
@@ -20,8 +20,8 @@ var IndexThreshold = 16 // a variable for tests
 // A dispatch still visits the classes ahead of its choice whose workers are all busy, or whose own
 // limit is full. Classes that no worker offers are set aside until a worker connects.
 type classIndex struct {
-	trees     [dag.MaxPriority + 1][orderCount]ordered.Set[classEntry] // nil until needed
-	changed   []*class                                                 // classes whose entries are out of date
+	trees     [dag.MaxPriority + 1][orderCount]btree.Set[classEntry] // nil until needed
+	changed   []*class                                               // classes whose entries are out of date
 	unoffered []*class
 	plain     int      // number of classes with a task in their plain lane
 	limited   []*class // classes whose kind has a limit
@@ -41,13 +41,13 @@ const (
 // classEntry is the first lane of a class in one order.
 type classEntry struct {
 	tag  uint64
-	head keywindow.Item
+	head headcache.Item
 	c    *class // nil: the class has no such lane
 }
 
 func (x classEntry) less(y classEntry) bool {
 	// A task that moves to another class is in both until the index is brought up to date.
-	return cmp.Or(cmp.Compare(x.tag, y.tag), keywindow.Compare(x.head, y.head), cmp.Compare(x.c.kind, y.c.kind)) < 0
+	return cmp.Or(cmp.Compare(x.tag, y.tag), headcache.Compare(x.head, y.head), cmp.Compare(x.c.kind, y.c.kind)) < 0
 }
 
 // indexedClass is the state of one class in a classIndex.
@@ -140,7 +140,7 @@ func (x *classIndex) update(d *Dispatcher, c *class) {
 		}
 		if e.c != nil && !c.indexed.unoffered {
 			if *tree == nil {
-				*tree = ordered.New(16, classEntry.less)
+				*tree = btree.New(16, classEntry.less)
 			}
 			(*tree).ReplaceOrInsert(e)
 		}

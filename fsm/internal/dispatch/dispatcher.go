@@ -3,11 +3,11 @@ package dispatch
 import (
 	"iter"
 
+	"github.com/fanfold/fanfold/fsm/internal/btree"
+	"github.com/fanfold/fanfold/fsm/internal/headcache"
 	"github.com/fanfold/fanfold/fsm/internal/isolation"
-	"github.com/fanfold/fanfold/fsm/internal/keywindow"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
-	"github.com/fanfold/fanfold/fsm/internal/ordered"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/store"
 )
@@ -20,13 +20,13 @@ type Dispatcher struct {
 	records recordWriter
 	state   *meta.State
 	names   *Registry
-	work    *meter.Work
+	work    *nodestats.Work
 
 	Limits           []*Limit // by ID, ascending
-	Expiries         ordered.Set[Expiry]
+	Expiries         btree.Set[Expiry]
 	crossQueueLimits int                // number of limits on a namespace or a task kind
 	pauses           map[pauseKey]int64 // when each pause ends
-	wakeups          ordered.Set[*wakeup]
+	wakeups          btree.Set[*wakeup]
 
 	partitions      map[uint64]*Partition
 	dirtyPartitions []*Partition // changed in this entry
@@ -55,20 +55,20 @@ type Dispatcher struct {
 // Granter is everything that the dispatcher needs from jobs. worker.Granter implements it.
 type Granter interface {
 	// ReadLane returns up to n stored tasks of a lane that follow an item.
-	ReadLane(l *Lane, after keywindow.Item, n int) []keywindow.Item
+	ReadLane(l *Lane, after headcache.Item, n int) []headcache.Item
 	// ReadKept is ReadLane for the index of kept places.
-	ReadKept(l *Lane, after keywindow.Item, n int) []keywindow.Item
+	ReadKept(l *Lane, after headcache.Item, n int) []headcache.Item
 	// Grant leases the next task of a lane to a session. The task may instead go to another
 	// session, or back off; see TakeTurn and PlaceRetry.
-	Grant(from *Lane, head keywindow.Item, g *SlotGroup)
+	Grant(from *Lane, head headcache.Item, g *SlotGroup)
 	// GrantSome is like Grant, but may lease several items of a map at once.
-	GrantSome(q *Queue, from *Lane, head keywindow.Item, g *SlotGroup)
+	GrantSome(q *Queue, from *Lane, head headcache.Item, g *SlotGroup)
 	// AtGrantLimit reports whether further grants have to wait for the next entry.
 	AtGrantLimit() bool
 	// UpcomingFence returns the fencing token that the next grant will have.
 	UpcomingFence() record.Fence
 	// SuspectAt returns the trial that the suspect at the head of a lane waits for.
-	SuspectAt(from *Lane, head keywindow.Item) isolation.Suspect
+	SuspectAt(from *Lane, head headcache.Item) isolation.Suspect
 	// BeginChoice and EndChoice enclose the choice of a task, so that a panic in it is attributed
 	// to the queue.
 	BeginChoice(q *Queue)
@@ -89,7 +89,7 @@ type recordWriter interface {
 }
 
 // New returns an empty dispatcher. Load fills it from the store.
-func New(state *meta.State, names *Registry, work *meter.Work) Dispatcher {
+func New(state *meta.State, names *Registry, work *nodestats.Work) Dispatcher {
 	return Dispatcher{
 		state: state, names: names, work: work, Expiries: newExpiries(), wakeups: newWakeups(),
 		pauses: make(map[pauseKey]int64), partitions: make(map[uint64]*Partition),

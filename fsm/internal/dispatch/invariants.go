@@ -6,7 +6,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
-	"github.com/fanfold/fanfold/fsm/internal/workerpool"
+	"github.com/fanfold/fanfold/fsm/internal/workerrank"
 )
 
 // CheckLanes checks the partitions against the store and against waiting and leased, which count
@@ -161,7 +161,7 @@ func (d *Dispatcher) CheckRunning(from storedState, bad func(string, ...any)) {
 
 // checkPoolHealth recounts the live and failing members of every pool.
 func (d *Dispatcher) checkPoolHealth(bad func(string, ...any)) {
-	counted := make(map[*workerpool.Pool[*SlotGroup]]workerpool.Health)
+	counted := make(map[*workerrank.Pool[*SlotGroup]]workerrank.Health)
 	for _, s := range d.sessions { // Order-independent: only counts.
 		for _, g := range s.pooled() {
 			h := counted[g.member.Pool()]

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/fanfold/fanfold/fsm/internal/headcache"
 	"github.com/fanfold/fanfold/fsm/internal/isolation"
-	"github.com/fanfold/fanfold/fsm/internal/keywindow"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
@@ -177,12 +177,12 @@ func (d *Dispatcher) wakeForTrials(at int64) { d.trialWakeMS = meta.Earliest(d.t
 
 // firstSuspect returns the task of a class that has waited longest. The lane is nil if the class is
 // empty.
-func (d *Dispatcher) firstSuspect(c *class) (from *Lane, head keywindow.Item) {
+func (d *Dispatcher) firstSuspect(c *class) (from *Lane, head headcache.Item) {
 	if i, ok := c.plain.first(d); ok {
 		from, head = c.plain, i
 	}
 	if c.keyed != nil {
-		if l, ok := c.byHead.Min(); ok && (from == nil || keywindow.Less(l.head, head)) {
+		if l, ok := c.byHead.Min(); ok && (from == nil || headcache.Less(l.head, head)) {
 			from, head = l, l.head
 		}
 	}
@@ -193,7 +193,7 @@ func (d *Dispatcher) firstSuspect(c *class) (from *Lane, head keywindow.Item) {
 type nextTrial struct {
 	isolation.Suspect
 	lane     *Lane
-	head     keywindow.Item
+	head     headcache.Item
 	blocked  bool  // a limit holds it back
 	roomAtMS int64 // when a rate limit admits it
 }

@@ -3,7 +3,7 @@ package dispatch
 import (
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/internal/workerpool"
+	"github.com/fanfold/fanfold/fsm/internal/workerrank"
 )
 
 // admitWork lets a closed host take ordinary tasks again once its Host.AdmitAtMS has passed, so
@@ -11,7 +11,7 @@ import (
 // can convict its suspect, and at most half of a pool's live workers do, rounded up. A disconnected
 // host has probably crashed, so its state is left as evidence.
 func (d *Dispatcher) admitWork() {
-	closed := make(map[*workerpool.Pool[*SlotGroup]]int) // never iterated
+	closed := make(map[*workerrank.Pool[*SlotGroup]]int) // never iterated
 	full := func(g *SlotGroup) bool { return 2*closed[g.member.Pool()] >= g.member.Pool().Health.Live }
 	// A trial that is running goes before one that is only awaited.
 	for _, running := range []bool{true, false} {

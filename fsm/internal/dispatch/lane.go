@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/internal/keywindow"
+	"github.com/fanfold/fanfold/fsm/internal/btree"
+	"github.com/fanfold/fanfold/fsm/internal/headcache"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/ordered"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
@@ -29,8 +29,8 @@ type class struct {
 	priority    uint8
 	plain       *Lane
 	keyed       map[uint64]*Lane // by partition ID; nil until there is one
-	byTag       ordered.Set[*Lane]
-	byHead      ordered.Set[*Lane]
+	byTag       btree.Set[*Lane]
+	byHead      btree.Set[*Lane]
 	suspects    uint64        // with laneTrial: the number of its tasks
 	indexed     *indexedClass // nil unless its queue has a classIndex
 }
@@ -45,14 +45,14 @@ type classKey struct {
 type Lane struct {
 	*class
 	part   *Partition // nil for the plain lane
-	window *keywindow.Window
-	kept   *keywindow.Window // those of its tasks that have kept a place, by place; nil until there is one
+	window *headcache.Window
+	kept   *headcache.Window // those of its tasks that have kept a place, by place; nil until there is one
 
 	// A keyed lane is in its class's trees while it has a task and is not parked. head and tag are
 	// its sort keys there.
 
 	inTrees bool
-	head    keywindow.Item
+	head    headcache.Item
 	tag     uint64
 	parked  *wakeup
 }
@@ -93,7 +93,7 @@ func (d *Dispatcher) ensureClass(q *Queue, kind uint32, prio uint8) *class {
 		return q.classes[i]
 	}
 	c := &class{queue: q.ID, kind: kind, priority: prio}
-	c.plain = &Lane{class: c, window: keywindow.New(laneWindow)}
+	c.plain = &Lane{class: c, window: headcache.New(laneWindow)}
 	q.classes = slices.Insert(q.classes, i, c)
 	if q.index != nil {
 		q.index.add(d, c)
@@ -116,23 +116,23 @@ func (c *class) ensureLane(p *Partition) *Lane {
 	}
 	if c.keyed == nil {
 		c.keyed = make(map[uint64]*Lane)
-		c.byTag = ordered.New(16, func(x, y *Lane) bool {
+		c.byTag = btree.New(16, func(x, y *Lane) bool {
 			if x.tag != y.tag {
 				return x.tag < y.tag
 			}
-			return keywindow.Compare(x.head, y.head) < 0
+			return headcache.Compare(x.head, y.head) < 0
 		})
-		c.byHead = ordered.New(16, func(x, y *Lane) bool { return keywindow.Compare(x.head, y.head) < 0 })
+		c.byHead = btree.New(16, func(x, y *Lane) bool { return headcache.Compare(x.head, y.head) < 0 })
 	}
-	l = &Lane{class: c, part: p, window: keywindow.New(laneWindowSmall)}
+	l = &Lane{class: c, part: p, window: headcache.New(laneWindowSmall)}
 	c.keyed[p.ID] = l
 	p.lanes = append(p.lanes, l)
 	return l
 }
 
 // first returns the head of the lane.
-func (l *Lane) first(d *Dispatcher) (keywindow.Item, bool) {
-	return l.window.First(func(after keywindow.Item, n int) []keywindow.Item { return d.granter.ReadLane(l, after, n) })
+func (l *Lane) first(d *Dispatcher) (headcache.Item, bool) {
+	return l.window.First(func(after headcache.Item, n int) []headcache.Item { return d.granter.ReadLane(l, after, n) })
 }
 
 // PrepareEnqueue returns the lane for a task that becomes runnable, and counts the task for
@@ -146,7 +146,7 @@ func (d *Dispatcher) PrepareEnqueue(q *Queue, kind uint32, prio uint8, p *Partit
 
 // Enqueue adds a task whose key was stored to its lane.
 func (d *Dispatcher) Enqueue(l *Lane, seq uint64, ref record.TaskRef) {
-	l.window.Push(keywindow.Item{Major: uint64(l.priority), Minor: seq, Ref: ref})
+	l.window.Push(headcache.Item{Major: uint64(l.priority), Minor: seq, Ref: ref})
 	l.touch()
 	if l.part != nil {
 		d.reposition(l)
@@ -183,7 +183,7 @@ func (d *Dispatcher) DequeueDamaged(at LanePosition, ref record.TaskRef) {
 
 func (d *Dispatcher) removeFromWindow(at LanePosition, ref record.TaskRef) *Lane {
 	l := d.ensureClass(d.names.Queues[at.Queue], at.Kind, at.Priority).ensureLane(d.partitions[at.Part])
-	l.window.Remove(keywindow.Item{Major: uint64(at.Priority), Minor: at.Seq, Ref: ref})
+	l.window.Remove(headcache.Item{Major: uint64(at.Priority), Minor: at.Seq, Ref: ref})
 	l.touch()
 	if at.IsKept() {
 		d.removeKept(l, at.keptItem(ref))
@@ -225,7 +225,7 @@ func (d *Dispatcher) reposition(l *Lane) {
 	}
 }
 
-func (l *Lane) addToTrees(head keywindow.Item) {
+func (l *Lane) addToTrees(head headcache.Item) {
 	l.inTrees, l.head, l.tag = true, head, l.part.Tag
 	l.byTag.ReplaceOrInsert(l)
 	l.byHead.ReplaceOrInsert(l)

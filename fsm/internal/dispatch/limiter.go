@@ -5,7 +5,7 @@ import (
 	"math/bits"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/internal/ordered"
+	"github.com/fanfold/fanfold/fsm/internal/btree"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
@@ -164,8 +164,8 @@ type Expiry struct {
 	Name        string
 }
 
-func newExpiries() ordered.Set[Expiry] {
-	return ordered.New(16, func(x, y Expiry) bool {
+func newExpiries() btree.Set[Expiry] {
+	return btree.New(16, func(x, y Expiry) bool {
 		return cmp.Or(cmp.Compare(x.At, y.At), cmp.Compare(x.Limit, y.Limit), cmp.Compare(x.kind, y.kind), cmp.Compare(x.Name, y.Name)) < 0
 	})
 }

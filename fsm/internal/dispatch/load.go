@@ -3,7 +3,7 @@ package dispatch
 import (
 	"bytes"
 
-	"github.com/fanfold/fanfold/fsm/internal/keywindow"
+	"github.com/fanfold/fanfold/fsm/internal/headcache"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
@@ -109,7 +109,7 @@ func (d *Dispatcher) loadLanes(from storedState) {
 		record.Must(err)
 		ref, _ := record.ParseRef(v)
 		l := d.ensureClass(d.names.Queues[p.Queue], p.Kind, p.Prio).ensureLane(d.partitions[p.Part])
-		l.window.Last = keywindow.Item{Major: uint64(p.Prio), Minor: p.Seq, Ref: ref}
+		l.window.Last = headcache.Item{Major: uint64(p.Prio), Minor: p.Seq, Ref: ref}
 		l.window.HasMore = true
 		l.window.Items.Insert(l.window.Last)
 		if l.part != nil {

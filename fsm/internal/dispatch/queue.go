@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/internal/ordered"
+	"github.com/fanfold/fanfold/fsm/internal/btree"
 	"github.com/fanfold/fanfold/fsm/internal/record"
-	"github.com/fanfold/fanfold/fsm/internal/workerpool"
+	"github.com/fanfold/fanfold/fsm/internal/workerrank"
 )
 
 // Queue is a named task queue in a namespace. Every task belongs to exactly one.
@@ -39,11 +39,11 @@ type Queue struct {
 	limits      []*Limit                    // the limits of the queue and its namespace, by ID
 	classes     []*class                    // by kind and priority, ascending
 	index       *classIndex                 // nil while there are few classes
-	keptHeads   ordered.Set[keptHead]       // of each lane with kept places; nil until there is one
+	keptHeads   btree.Set[keptHead]         // of each lane with kept places; nil until there is one
 	partitions  map[string]*Partition       // by fairness key; only those that have tasks
 	slotGroups  []*SlotGroup                // of open sessions, by session ID
-	pools       workerpool.List[*SlotGroup] // of the sessions with dedicated slots
-	sharedPools workerpool.List[*SlotGroup] // of the sessions with shared slots
+	pools       workerrank.List[*SlotGroup] // of the sessions with dedicated slots
+	sharedPools workerrank.List[*SlotGroup] // of the sessions with shared slots
 	marked      bool                        // it is in Dispatcher.marked
 	parked      []*wakeup                   // its throttled lanes
 	wakeMS      int64                       // during match: when a throttled class can next be served; 0: none

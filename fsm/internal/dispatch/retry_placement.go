@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/workerpool"
+	"github.com/fanfold/fanfold/fsm/internal/workerrank"
 )
 
 // A worker that fails quickly always has the most free slots, so the usual choice would give it
@@ -105,7 +105,7 @@ func (d *Dispatcher) PlaceRetry(from *Lane, usual *SlotGroup, workerAtFault bool
 	search := retrySearch{d: d, queue: q.ID, kind: kind, prefetch: d.mayPrefetch(q), best: usual}
 	healthy := false
 	// A bad release is a pool of its own, so all pools count. Their order is not replicated.
-	for _, pools := range []workerpool.List[*SlotGroup]{q.pools, q.sharedPools} {
+	for _, pools := range []workerrank.List[*SlotGroup]{q.pools, q.sharedPools} {
 		d.work.Visits += len(pools)
 		for _, p := range pools {
 			if p.Model.Session.offersLane(from.kind) {
@@ -167,7 +167,7 @@ type retrySearch struct {
 	incomplete  bool // a pool may have more free workers than were considered
 }
 
-func (r *retrySearch) visit(p *workerpool.Pool[*SlotGroup]) {
+func (r *retrySearch) visit(p *workerrank.Pool[*SlotGroup]) {
 	seen := 0
 	for member := range p.Free {
 		r.d.work.Visits++

@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/isolation"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
-	"github.com/fanfold/fanfold/fsm/internal/workerpool"
+	"github.com/fanfold/fanfold/fsm/internal/workerrank"
 )
 
 const (
@@ -115,7 +115,7 @@ type SlotGroup struct {
 	Prefetch uint32
 	Pass     uint64 // the queue's virtual time in stride scheduling; the lowest is served next
 	used     uint32 // leases, including revoked ones, which still occupy the worker
-	member   workerpool.Member[*SlotGroup]
+	member   workerrank.Member[*SlotGroup]
 }
 
 // Free returns how many more leases the slot group may get, including prefetched ones.

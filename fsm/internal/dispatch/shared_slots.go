@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/internal/keywindow"
-	"github.com/fanfold/fanfold/fsm/internal/workerpool"
+	"github.com/fanfold/fanfold/fsm/internal/headcache"
+	"github.com/fanfold/fanfold/fsm/internal/workerrank"
 )
 
 // A session's queues may share its slots. They are then served in proportion to their weights
@@ -24,7 +24,7 @@ func (d *Dispatcher) matchShared() bool {
 		return true
 	}
 	var next []sharedCandidate
-	for asked, waiting := workerpool.Top, pools; d.markedQueueHasTasks(); {
+	for asked, waiting := workerrank.Top, pools; d.markedQueueHasTasks(); {
 		for _, p := range waiting {
 			if g, ok := p.FirstFrom(asked); ok {
 				next = append(next, sharedCandidate{p, g})
@@ -60,7 +60,7 @@ func (d *Dispatcher) matchShared() bool {
 
 // sharedCandidate is the member of a pool that matchShared asks next.
 type sharedCandidate struct {
-	pool  *workerpool.Pool[*SlotGroup]
+	pool  *workerrank.Pool[*SlotGroup]
 	group *SlotGroup
 }
 
@@ -117,12 +117,12 @@ func (d *Dispatcher) seesTaskBefore(s *Session, best *pick) bool {
 	})
 }
 
-func (d *Dispatcher) pickOf(l *Lane, head keywindow.Item, g *SlotGroup) *pick {
+func (d *Dispatcher) pickOf(l *Lane, head headcache.Item, g *SlotGroup) *pick {
 	return &pick{lane: l, head: head, slots: g, rank: l.rank(head, d.names.Queues[l.queue].Ageing())}
 }
 
 // markedSharedPools returns the pools with a free shared slot that serve a marked queue.
-func (d *Dispatcher) markedSharedPools() (pools []*workerpool.Pool[*SlotGroup]) {
+func (d *Dispatcher) markedSharedPools() (pools []*workerrank.Pool[*SlotGroup]) {
 	for _, id := range d.marked {
 		d.work.Visits += len(d.names.Queues[id].sharedPools)
 		for _, p := range d.names.Queues[id].sharedPools {
@@ -141,7 +141,7 @@ func (d *Dispatcher) markedSharedPools() (pools []*workerpool.Pool[*SlotGroup]) 
 
 // nextForShared chooses the next queue and task for a session with shared slots. The slot group is
 // nil if there is none.
-func (d *Dispatcher) nextForShared(s *Session) (*SlotGroup, *Lane, keywindow.Item) {
+func (d *Dispatcher) nextForShared(s *Session) (*SlotGroup, *Lane, headcache.Item) {
 	d.work.Visits += len(s.Slots)
 	groups := d.groups[:0]
 	for _, g := range s.Slots {
@@ -161,7 +161,7 @@ func (d *Dispatcher) nextForShared(s *Session) (*SlotGroup, *Lane, keywindow.Ite
 			return g, l, i
 		}
 	}
-	return nil, nil, keywindow.Item{}
+	return nil, nil, headcache.Item{}
 }
 
 // addUsed changes the number of leases of a slot group.

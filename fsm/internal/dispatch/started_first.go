@@ -3,8 +3,8 @@ package dispatch
 import (
 	"cmp"
 
-	"github.com/fanfold/fanfold/fsm/internal/keywindow"
-	"github.com/fanfold/fanfold/fsm/internal/ordered"
+	"github.com/fanfold/fanfold/fsm/internal/btree"
+	"github.com/fanfold/fanfold/fsm/internal/headcache"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
@@ -44,9 +44,9 @@ func (p *LanePosition) IsKept() bool {
 	return p.Kept.Seq != 0 && p.Kind&laneTrial == 0 && p.Seq-p.Kept.Seq <= maxDistance
 }
 
-func (p *LanePosition) keptItem(ref record.TaskRef) keywindow.Item {
+func (p *LanePosition) keptItem(ref record.TaskRef) headcache.Item {
 	order := uint64(MaxPlaceLevel-p.Kept.Level)<<distanceBits | (p.Seq - p.Kept.Seq)
-	return keywindow.Item{Major: p.Kept.Seq, Minor: order, Ref: ref}
+	return headcache.Item{Major: p.Kept.Seq, Minor: order, Ref: ref}
 }
 
 // KeptPrefix returns the prefix of the lane's keys in the index of kept places.
@@ -62,17 +62,17 @@ func (p *LanePosition) KeptKey(ref record.TaskRef) []byte {
 }
 
 // AppendKeptItem completes a key that begins with a KeptPrefix.
-func AppendKeptItem(prefix []byte, i keywindow.Item) []byte {
+func AppendKeptItem(prefix []byte, i headcache.Item) []byte {
 	key := record.BigEndian.AppendUint64(prefix, i.Major)
 	key = record.BigEndian.AppendUint64(key, i.Minor)
 	return record.BigEndian.AppendUint64(key, i.Ref.Shard)
 }
 
 // ParseKeptItem decodes an entry of the index of kept places.
-func ParseKeptItem(key, value []byte) keywindow.Item {
+func ParseKeptItem(key, value []byte) headcache.Item {
 	ref, _ := record.ParseRef(value)
 	numbers := key[len(key)-3*8:]
-	return keywindow.Item{Major: record.BigEndian.Uint64(numbers), Minor: record.BigEndian.Uint64(numbers[8:]), Ref: ref}
+	return headcache.Item{Major: record.BigEndian.Uint64(numbers), Minor: record.BigEndian.Uint64(numbers[8:]), Ref: ref}
 }
 
 const keptPlaceBytes = 8 + 1
@@ -99,15 +99,15 @@ func KeptPlaceIn(value []byte) KeptPlace {
 type keptHead struct {
 	part     uint64
 	priority uint8
-	item     keywindow.Item
+	item     headcache.Item
 	lane     *Lane
 }
 
 func (x keptHead) less(y keptHead) bool {
-	return cmp.Or(cmp.Compare(x.part, y.part), cmp.Compare(x.priority, y.priority), keywindow.Compare(x.item, y.item)) < 0
+	return cmp.Or(cmp.Compare(x.part, y.part), cmp.Compare(x.priority, y.priority), headcache.Compare(x.item, y.item)) < 0
 }
 
-func (l *Lane) keptHead(i keywindow.Item) keptHead {
+func (l *Lane) keptHead(i headcache.Item) keptHead {
 	return keptHead{part: l.part.StoredID(), priority: l.priority, item: i, lane: l}
 }
 
@@ -116,18 +116,18 @@ func (d *Dispatcher) EnqueueKept(l *Lane, at *LanePosition, ref record.TaskRef) 
 	d.pushKept(l, at.keptItem(ref))
 }
 
-func (d *Dispatcher) pushKept(l *Lane, i keywindow.Item) {
+func (d *Dispatcher) pushKept(l *Lane, i headcache.Item) {
 	q := d.names.Queues[l.queue]
 	if q.keptHeads == nil {
-		q.keptHeads = ordered.New(16, keptHead.less)
+		q.keptHeads = btree.New(16, keptHead.less)
 	}
 	if l.kept == nil {
-		l.kept = keywindow.New(l.window.Max)
+		l.kept = headcache.New(l.window.Max)
 	}
 	head, hasHead := l.kept.Items.Min()
 	l.kept.Push(i)
 	if hasHead {
-		if keywindow.Less(head, i) {
+		if headcache.Less(head, i) {
 			return
 		}
 		q.keptHeads.Delete(l.keptHead(head))
@@ -136,7 +136,7 @@ func (d *Dispatcher) pushKept(l *Lane, i keywindow.Item) {
 }
 
 // removeKept takes a task whose KeptKey was deleted out of the index.
-func (d *Dispatcher) removeKept(l *Lane, i keywindow.Item) {
+func (d *Dispatcher) removeKept(l *Lane, i headcache.Item) {
 	if l.kept == nil { // the index is damaged
 		return
 	}
@@ -147,7 +147,7 @@ func (d *Dispatcher) removeKept(l *Lane, i keywindow.Item) {
 	}
 	heads := d.names.Queues[l.queue].keptHeads
 	heads.Delete(l.keptHead(i))
-	read := func(after keywindow.Item, n int) []keywindow.Item { return d.granter.ReadKept(l, after, n) }
+	read := func(after headcache.Item, n int) []headcache.Item { return d.granter.ReadKept(l, after, n) }
 	if next, ok := l.kept.First(read); ok {
 		heads.ReplaceOrInsert(l.keptHead(next))
 	}
@@ -175,7 +175,7 @@ func (d *Dispatcher) loadKept(from storedState) {
 // preferStarted takes the result of choose, and returns the task to grant, with its lane and its
 // slots. That is the chosen task, unless the queue serves started jobs first and one is ahead of
 // it.
-func (d *Dispatcher) preferStarted(l *Lane, chosen keywindow.Item, g *SlotGroup) (*Lane, keywindow.Item, *SlotGroup) {
+func (d *Dispatcher) preferStarted(l *Lane, chosen headcache.Item, g *SlotGroup) (*Lane, headcache.Item, *SlotGroup) {
 	q := d.names.Queues[l.queue]
 	if !q.StartedFirst || q.keptHeads == nil || q.keptHeads.Len() == 0 {
 		return l, chosen, g
@@ -255,7 +255,7 @@ func (d *Dispatcher) firstKept(q *Queue, l *Lane, seq uint64, free []*SlotGroup)
 			return true
 		}
 		ownSeq := h.item.Major + h.item.Minor&maxDistance
-		head := keywindow.Item{Major: uint64(h.priority), Minor: ownSeq, Ref: h.item.Ref}
+		head := headcache.Item{Major: uint64(h.priority), Minor: ownSeq, Ref: h.item.Ref}
 		first = pick{lane: h.lane, head: head, slots: taker, rank: h.lane.rank(head, q.Ageing())}
 		return false
 	}

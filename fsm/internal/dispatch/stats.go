@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/internal/keywindow"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/headcache"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 )
 
 // Throttle describes what is delaying the waiting tasks of one route and fairness key. Held is true
@@ -22,7 +22,7 @@ type Throttle struct {
 
 // ThrottleOf reports which limit throttles the tasks of a route and a fairness key. If several do,
 // it reports the one that lasts longest.
-func (d *Dispatcher) ThrottleOf(r meter.Route, partition string) (t Throttle) {
+func (d *Dispatcher) ThrottleOf(r nodestats.Route, partition string) (t Throttle) {
 	queue, kind := d.names.QueueIDs[[2]string{r.Namespace, r.Queue}], d.names.KindIDs[[2]string{r.Namespace, r.Task}]
 	if queue == 0 || kind == 0 {
 		return t
@@ -85,7 +85,7 @@ func (n *Registry) RestoreGrantCounts(counts []uint64) {
 // OldestSeq returns the lowest sequence number among the queue's waiting tasks, or 0 if there is
 // none. It considers only tasks in memory, and no parked lanes.
 func (q *Queue) OldestSeq() (seq uint64) {
-	older := func(i keywindow.Item, ok bool) {
+	older := func(i headcache.Item, ok bool) {
 		if ok && (seq == 0 || i.Minor < seq) {
 			seq = i.Minor
 		}
@@ -107,7 +107,7 @@ const maxParkedSeen = 1 << 15
 // OldestThrottledSeq returns the lowest sequence number among the queue's throttled tasks, or 0 if
 // there is none.
 func (d *Dispatcher) OldestThrottledSeq(q *Queue) (seq uint64) {
-	older := func(i keywindow.Item, ok bool) {
+	older := func(i headcache.Item, ok bool) {
 		if ok && (seq == 0 || i.Minor < seq) {
 			seq = i.Minor
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/workerpool"
+	"github.com/fanfold/fanfold/fsm/internal/workerrank"
 )
 
 // At low traffic, the worker that is first in rank is the same for every task. If it is broken, it
@@ -36,7 +36,7 @@ func (d *Dispatcher) TakeTurn(from *Lane, usual *SlotGroup, cachedOn uint64) *Sl
 	route := d.names.ensureRoute(q.ID, from.kind)
 	search := turnSearch{d: d, usual: usual, best: usual, last: route.Turn}
 	search.failing = usual.Session.failuresOf(from.kind&kindMask).Count > 0
-	for _, pools := range []workerpool.List[*SlotGroup]{q.pools, q.sharedPools} {
+	for _, pools := range []workerrank.List[*SlotGroup]{q.pools, q.sharedPools} {
 		d.work.Visits += len(pools)
 		for _, p := range pools {
 			if p.Model.Session.offersLane(from.kind) {
@@ -76,7 +76,7 @@ type turnSearch struct {
 }
 
 // visit considers two workers of each tier of free capacity: the first, and the first after last.
-func (t *turnSearch) visit(p *workerpool.Pool[*SlotGroup]) {
+func (t *turnSearch) visit(p *workerrank.Pool[*SlotGroup]) {
 	first, ok := p.First()
 	for tiers := 0; ok && tiers < maxTurnTiers && t.consider(first); tiers++ {
 		tier := first.member.Rank()

@@ -3,7 +3,7 @@ package dispatch
 import (
 	"cmp"
 
-	"github.com/fanfold/fanfold/fsm/internal/ordered"
+	"github.com/fanfold/fanfold/fsm/internal/btree"
 )
 
 // wakeup says when to reconsider a throttled lane or queue. Wakeups are not stored: a restarted
@@ -17,8 +17,8 @@ type wakeup struct {
 	limiterIndex int   // position in Limiter.parked
 }
 
-func newWakeups() ordered.Set[*wakeup] {
-	return ordered.New(16, func(x, y *wakeup) bool {
+func newWakeups() btree.Set[*wakeup] {
+	return btree.New(16, func(x, y *wakeup) bool {
 		if c := cmp.Or(cmp.Compare(x.at, y.at), cmp.Compare(x.queue, y.queue)); c != 0 {
 			return c < 0
 		}

@@ -18,7 +18,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 )
 
 // chargeLedger is a worker whose task does what its input says. It knows the effects that remain.
@@ -165,7 +165,7 @@ func TestUncertain_SaysThatItHasNotExaminedAllChildren(t *testing.T) {
 	v := l.M.View()
 	defer v.Close()
 	parent := job.ReadJob(v.Disk, jobA)
-	inference := uncertain.NewInference(v.Disk, v.StoredGraph, meta.Version8)
+	inference := uncertaineffect.NewInference(v.Disk, v.StoredGraph, meta.Version8)
 	for range 5000 { // the calls share the limit, so one child stands for many
 		if tasks := inference.OfFamily(parent); len(tasks) > 0 {
 			t.Fatalf("within the limit, the list is %v", tasks)

@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 )
 
 // Value opens a stored value as a document.
@@ -20,7 +20,7 @@ func (s Source) Value(v Value) dag.Document {
 type inlineDoc struct {
 	*bytes.Reader
 	doc  []byte
-	work *meter.Work
+	work *nodestats.Work
 }
 
 func (d *inlineDoc) ReadAt(p []byte, off int64) (int, error) {
@@ -35,7 +35,7 @@ type blobDoc struct {
 	last  int64
 	chunk []byte
 	cache *ValueCache
-	work  *meter.Work
+	work  *nodestats.Work
 }
 
 func (d *blobDoc) Size() int64 { return int64(d.ref.Size) }

@@ -6,7 +6,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
@@ -38,7 +38,7 @@ type StepPlan struct {
 	Retry     dag.Retry
 	Open      bool // a condition reads the result, so workers must not apply a codec to it
 
-	Meter, MergeMeter *meter.Meter
+	Meter, MergeMeter *nodestats.Meter
 }
 
 // Plain reports whether the step is a single task, and not a map or fold.

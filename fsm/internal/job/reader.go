@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/store"
 )
@@ -24,8 +24,8 @@ var ErrNotFound = errors.New("fsm: not found")
 type Committed struct {
 	Store store.Reader
 
-	Values *ValueCache // nil: Get copies every record
-	Work   *meter.Work // nil: nothing is counted
+	Values *ValueCache     // nil: Get copies every record
+	Work   *nodestats.Work // nil: nothing is counted
 }
 
 func (d Committed) Get(key []byte) []byte {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/portable"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
@@ -17,8 +17,8 @@ type Source struct {
 	R            Reader
 	ID           record.JobID
 	Graph        *dag.Graph
-	Work         *meter.Work // nil: nothing is counted
-	Values       *ValueCache // nil: nothing is cached
+	Work         *nodestats.Work // nil: nothing is counted
+	Values       *ValueCache     // nil: nothing is cached
 }
 
 var (

@@ -38,7 +38,7 @@ const (
 	// These two describe the leases of a single task since it was last compensated, from
 	// meta.VersionRetryInput on. The attempt history cannot: it omits snoozes, and does not say
 	// which errors were permanent.
-	MarkRejected     // the latest lease ended in a rejection (package uncertain)
+	MarkRejected     // the latest lease ended in a rejection (package uncertaineffect)
 	MarkMayHaveActed // an earlier lease ended in another way
 )
 

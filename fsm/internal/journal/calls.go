@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
@@ -179,7 +179,7 @@ func (f function) finishCall(n uint64, e *job.Entry, v job.Value, failure *fsmpb
 	f.finish(h, n, e, v, failure)
 	f.save(h)
 	if failure != nil {
-		uncertain.CallEnded(f.t, f.j, f.link(n), h, e, failure)
+		uncertaineffect.CallEnded(f.t, f.j, f.link(n), h, e, failure)
 	}
 	if failure != nil && e.HandledBy != 0 {
 		children.WriteOffCall(f.t, f.link(n), failure)

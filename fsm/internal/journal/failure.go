@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
 )
 
@@ -111,7 +111,7 @@ func (a attempt) recordFailure(step *fsmpb.JournalRecord, failure *fsmpb.Error) 
 	} else {
 		a.append(h, w.entries[0])
 	}
-	uncertain.StepFailed(a.t, a.j, a.ref, h, n, w.entries[0])
+	uncertaineffect.StepFailed(a.t, a.j, a.ref, h, n, w.entries[0])
 	for _, handled := range rec.Handles {
 		a.markHandled(handled, n)
 	}
@@ -134,8 +134,8 @@ func (a attempt) noteRejection(h *job.Journal, n uint64, e *job.Entry) {
 	tk := a.task()
 	triedBefore := h.BegunStep() != nil || tk.Attempts > 0 || tk.Crashes > 0
 	a.noteKeyGeneration(e)
-	if triedBefore || !uncertain.RejectsIn(a.t, e.Err) {
-		uncertain.StepFailed(a.t, a.j, a.ref, h, n, e)
+	if triedBefore || !uncertaineffect.RejectsIn(a.t, e.Err) {
+		uncertaineffect.StepFailed(a.t, a.j, a.ref, h, n, e)
 		return
 	}
 	// Only a strict function reports the steps that it has begun.
@@ -158,7 +158,7 @@ func (a attempt) noteLateCompensation(h *job.Journal, e *job.Entry, rec *fsmpb.J
 	if len(rec.Cases) == 1 && inRange([]uint64{rec.Cases[0].GetEntry()}, h.Count) {
 		n := rec.Cases[0].Entry
 		h.CompensatesLate = true
-		uncertain.StepMissed(a.t, a.j, a.link(n), h, a.entry(n))
+		uncertaineffect.StepMissed(a.t, a.j, a.link(n), h, a.entry(n))
 	}
 	if e.Undoes == 0 {
 		return
@@ -167,6 +167,6 @@ func (a attempt) noteLateCompensation(h *job.Journal, e *job.Entry, rec *fsmpb.J
 	hasOwn := e.Undoes > 1 && a.entry(e.Undoes-1).Kind == job.EntryCompensation
 	if h.CompensatesLate || !hasOwn {
 		h.CompensatesLate = true
-		uncertain.CompensationRegistered(a.t, a.j, a.link(e.Undoes))
+		uncertaineffect.CompensationRegistered(a.t, a.j, a.link(e.Undoes))
 	}
 }

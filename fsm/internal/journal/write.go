@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/signals"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
@@ -159,7 +159,7 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 	case a.task().State != record.TaskStarted: // a child job has canceled it, through a key
 	case c.NextInput != nil:
 		a.end()
-		uncertain.FunctionContinued(a.t, a.j, a.ref.Step, workflow.AttachedAncestors(a.t, a.j))
+		uncertaineffect.FunctionContinued(a.t, a.j, a.ref.Step, workflow.AttachedAncestors(a.t, a.j))
 		a.continueAsNew(w.nextInput)
 	case c.Suspend:
 		lease.KeepPlace(a.t, a.j, a.ref.Step)

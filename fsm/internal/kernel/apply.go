@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/logentry"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/quarantine"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -110,7 +110,7 @@ func (m *Machine) apply(e txn.LogEntry, entry *fsmpb.Entry) *txn.Result {
 	t.Retired, t.Cost = 0, 0
 	t.ResultReturned = false
 	t.Result = &txn.Result{Index: e.Index, Answers: make([]txn.Answer, len(entry.Commands))}
-	m.EntryWork = meter.Work{}
+	m.EntryWork = nodestats.Work{}
 	t.Env.ExpireLimiters()
 	fireTimers(t)
 	t.Cost = 0 // a fresh budget, so that timers cannot starve commands

@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/webhooks"
@@ -39,7 +39,7 @@ const (
 )
 
 // charged converts an entry's work to the units of the budget.
-func charged(w meter.Work) int {
+func charged(w nodestats.Work) int {
 	return w.Micros() - w.BytesScanned/200 + w.BytesScanned/txn.ReadBytesPerCost
 }
 

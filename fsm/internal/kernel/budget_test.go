@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
@@ -226,26 +226,26 @@ func TestWork_CountsWhatAnEntryCausesToBeDone(t *testing.T) {
 	h.Apply(fsmtest.Submit("warm", wide(1), `1`), fsmtest.Submit("warm2", fsmtest.MapFold(t, 2, dag.Options{}), `[1]`))
 	for _, c := range []struct {
 		name  string
-		work  meter.Work
-		count func(meter.Work) int
+		work  nodestats.Work
+		count func(nodestats.Work) int
 		least int
 	}{
-		{"steps of a graph", h.Apply(fsmtest.Submit("a", wide(1000), `1`)).Work, func(w meter.Work) int { return w.Steps }, 1000},
+		{"steps of a graph", h.Apply(fsmtest.Submit("a", wide(1000), `1`)).Work, func(w nodestats.Work) int { return w.Steps }, 1000},
 		{
 			"keys that are written", h.Apply(fsmtest.Submit("b", wide(1000), `1`)).Work,
-			func(w meter.Work) int { return w.KeysWritten }, 1000,
+			func(w nodestats.Work) int { return w.KeysWritten }, 1000,
 		},
 		{
 			"steps of a job that is canceled", h.Apply(fsmtest.Cancel(fsmtest.JobID("a"))).Work,
-			func(w meter.Work) int { return w.Steps }, 1000,
+			func(w nodestats.Work) int { return w.Steps }, 1000,
 		},
 		{
 			"bytes of a list", h.Apply(fsmtest.Submit("c", fsmtest.MapFold(t, 2, dag.Options{}), long)).Work,
-			func(w meter.Work) int { return w.BytesScanned }, len(long),
+			func(w nodestats.Work) int { return w.BytesScanned }, len(long),
 		},
 		{
 			"bytes that are written", h.Apply(fsmtest.Submit("d", fsmtest.Chain(t, 1), long)).Work,
-			func(w meter.Work) int { return w.BytesWritten }, len(long),
+			func(w nodestats.Work) int { return w.BytesWritten }, len(long),
 		},
 	} {
 		if got := c.count(c.work); got < c.least || got > 10*c.least {

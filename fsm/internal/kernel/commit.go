@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/store"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -78,7 +78,7 @@ func (m *Machine) isCheckDue() bool {
 // the write, for which it does not need m.applying.
 func (m *Machine) beginCommit() *store.Write {
 	t := m.Tx
-	m.EntryWork = meter.Work{}
+	m.EntryWork = nodestats.Work{}
 	t.Flush()
 	if t.Result != nil && !t.ResultReturned {
 		t.Result.Work.Add(m.EntryWork)

@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
@@ -111,7 +111,7 @@ var workloads = []struct {
 		})
 		w.do(fsmtest.CancelBatchCmd("b"))
 		w.wait(10_000)
-		w.total = meter.Work{} // measure only the purge, because only the smaller batch fits the job cache
+		w.total = nodestats.Work{} // measure only the purge, because only the smaller batch fits the job cache
 		w.do(fsmtest.PurgeBatchCmd("b"))
 		w.wait(10_000)
 		w.expect("keys of the batch", uint64(w.Count(record.TagMember)), 0)
@@ -208,11 +208,11 @@ func succeed(g txn.Grant, _ string) *fsmpb.Command { return fsmtest.Complete(g, 
 // tombstone.
 type workload struct {
 	*fsmtest.Harness
-	total  meter.Work
+	total  nodestats.Work
 	grants []txn.Grant
 }
 
-func measure(t *testing.T, n int, run func(*workload, int)) meter.Work {
+func measure(t *testing.T, n int, run func(*workload, int)) nodestats.Work {
 	w := &workload{Harness: fsmtest.NewHarness(t)}
 	w.M.Opts.CheckInvariants = false
 	w.Apply(kernel.FinishUpgrade(meta.Version))

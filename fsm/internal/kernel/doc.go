@@ -7,26 +7,26 @@
 // The kernel consists of these packages, all but this one in fsm/internal. Each may import only
 // those listed before it, and job does not import dispatch.
 //
-//	refusal     the codes with which commands are refused, and the validation of names
-//	meta        the machine's own record, its clocks and counters, and the version gates
-//	window      the first keys of a stored range, cached in memory
-//	meter       statistics that are not replicated
-//	pool        the workers of a queue, ordered by their free slots
-//	isolation   the isolation of tasks that may have crashed workers
-//	dispatch    queues, lanes, sessions and limits; matches runnable tasks with free slots
-//	job         the records of jobs, steps and tasks, and their encodings
-//	txn         the transaction: write buffer, caches, timers, work budget and hooks
-//	payload     inputs, results, checkpoints and blobs
-//	uncertain   tasks that may have had an effect without succeeding
-//	lease       the state changes of one task: enqueue, lease, revoke, retry
-//	workflow    the graph interpreter: starts and finishes steps, and ends jobs
-//	stream      the output streams of jobs
-//	worker      grants, and the commands that workers send
-//	submit      the validation and creation of jobs
-//	manage      the commands that change a job: cancel, pause, retry, purge and others
-//	quarantine  the isolation of a job or operation that causes a panic
-//	invariant   consistency checks
-//	kernel      Machine: apply, commit, rollback, snapshots and reads
+//	refusal          the codes with which commands are refused, and the validation of names
+//	meta             the machine's own record, its clocks and counters, and the version gates
+//	headcache        the first keys of a stored range, cached in memory
+//	nodestats        statistics that are not replicated
+//	workerrank       the workers of a queue, ordered by their free slots
+//	isolation        the isolation of tasks that may have crashed workers
+//	dispatch         queues, lanes, sessions and limits; matches runnable tasks with free slots
+//	job              the records of jobs, steps and tasks, and their encodings
+//	txn              the transaction: write buffer, caches, timers, work budget and hooks
+//	payload          inputs, results, checkpoints and blobs
+//	uncertaineffect  tasks that may have had an effect without succeeding
+//	lease            the state changes of one task: enqueue, lease, revoke, retry
+//	workflow         the graph interpreter: starts and finishes steps, and ends jobs
+//	stream           the output streams of jobs
+//	worker           grants, and the commands that workers send
+//	submit           the validation and creation of jobs
+//	manage           the commands that change a job: cancel, pause, retry, purge and others
+//	quarantine       the isolation of a job or operation that causes a panic
+//	invariant        consistency checks
+//	kernel           Machine: apply, commit, rollback, snapshots and reads
 //
 // Data types have methods; behavior is functions that take a *txn.Tx. A job.Job can encode itself
 // and answer questions about itself, but workflow.StepDone(t, j, i) advances it, so every call

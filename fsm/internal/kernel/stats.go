@@ -6,7 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
@@ -78,7 +78,7 @@ func (m *Machine) Full() float64 {
 
 // ThrottleOf returns the limit that holds back the tasks of a route and partition. Of several
 // limits, it returns the one that lasts longest.
-func (m *Machine) ThrottleOf(r meter.Route, partition string) dispatch.Throttle {
+func (m *Machine) ThrottleOf(r nodestats.Route, partition string) dispatch.Throttle {
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	return m.Dispatcher.ThrottleOf(r, partition)
@@ -105,13 +105,13 @@ func (m *Machine) StartSampling(after uint64) {
 func (m *Machine) TakeReading(afterSession uint64) txn.MeterReading {
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	r := txn.MeterReading{Queues: map[meter.Route]int64{}, Routes: m.Meters.Waiting(), Lost: m.Meters.TakeLost()}
+	r := txn.MeterReading{Queues: map[nodestats.Route]int64{}, Routes: m.Meters.Waiting(), Lost: m.Meters.TakeLost()}
 	r.Samples, r.Index = m.Meters.Take(m.State.Index)
 	r.Errors = m.Meters.TakeErrors()
 	r.Jobs, _ = m.JobMeters.Take(m.State.Index)
 	for _, q := range m.Names.Queues[1:] {
 		if q.Pending > 0 {
-			r.Queues[meter.Route{Namespace: q.Namespace, Queue: q.Name}] = int64(q.Pending)
+			r.Queues[nodestats.Route{Namespace: q.Namespace, Queue: q.Name}] = int64(q.Pending)
 		}
 	}
 	for _, s := range m.SessionsAfter(afterSession) {
@@ -140,7 +140,7 @@ func (m *Machine) LastSuccesses(namespace string) map[string]int64 {
 
 // FailedAttempts returns the failed attempts that this node has seen since it started, for up to
 // limit routes. The zero Route has the sum of the others.
-func (m *Machine) FailedAttempts(limit int) map[meter.Route]uint64 {
+func (m *Machine) FailedAttempts(limit int) map[nodestats.Route]uint64 {
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	return m.Meters.Failed(limit)
@@ -156,7 +156,7 @@ func (m *Machine) Alternations(session uint64, f dispatch.Failures) uint64 {
 
 // BacklogView returns a view, which the caller must close, and the value of txn.MeterReading.Routes
 // at the same index.
-func (m *Machine) BacklogView() (v *View, routes map[meter.Route]int64, err error) {
+func (m *Machine) BacklogView() (v *View, routes map[nodestats.Route]int64, err error) {
 	if err := m.Readers.Enter(); err != nil {
 		return nil, nil, err
 	}

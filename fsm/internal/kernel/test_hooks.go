@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/store"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -77,7 +77,7 @@ func (m *Machine) Forget() {
 }
 
 // GrantInputCounted is GrantInput, and adds what it reads to w. No other reader may be active.
-func (m *Machine) GrantInputCounted(g *txn.Grant, w *meter.Work) ([]byte, error) {
+func (m *Machine) GrantInputCounted(g *txn.Grant, w *nodestats.Work) ([]byte, error) {
 	m.Settle()
 	m.reads.Work = w
 	defer func() { m.reads.Work = nil }()

@@ -6,7 +6,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 )
 
 // DescribeAttempt returns the number, worker and times of the attempt under lease l, which ends
@@ -25,7 +25,7 @@ func RecordAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, s *dispatch.Sess
 	j := t.Env.Jobs[l.Ref.Job] // DescribeAttempt has loaded it
 	t.MeterEnd(j, ref, why, l.GrantedMS, 1)
 	if why.Interrupted() {
-		uncertain.Note(t, j, ref, uncertain.Unknown)
+		uncertaineffect.Note(t, j, ref, uncertaineffect.Unknown)
 	}
 }
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/headcache"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/keywindow"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/record"
@@ -204,7 +204,7 @@ func AddPending(t *txn.Tx, j *job.Job, sp *job.StepPlan, delta int64) {
 
 // Preload reads the jobs of upcoming tasks or timers into the cache with one iterator. Their keys are
 // mostly adjacent, so advancing the iterator is much cheaper than a lookup for each.
-func Preload(t *txn.Tx, items []keywindow.Item) {
+func Preload(t *txn.Tx, items []headcache.Item) {
 	ids := make([]record.JobID, 0, len(items))
 	for _, i := range items {
 		if _, ok := t.Env.Jobs[i.Ref.Job]; !ok {

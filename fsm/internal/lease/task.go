@@ -5,7 +5,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 )
 
 // EnterRetry moves a task to RETRY, where it waits until due.
@@ -64,7 +64,7 @@ func ClearWaitTimeout(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 // CancelTask ends an unfinished task. It removes the task's lane entry or timer, or revokes its
 // leases, and moves it to the state that job.StateAfterJobEnd gives for the cause.
 func CancelTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, cause string) {
-	uncertain.Stopped(t, j, ref, tk)
+	uncertaineffect.Stopped(t, j, ref, tk)
 	switch tk.State {
 	case record.TaskPending:
 		DequeueTask(t, j, ref, tk)

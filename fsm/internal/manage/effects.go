@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/record"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 )
 
 // Records is an Ancestry that can also list keys. A transaction implements it.
@@ -92,11 +92,11 @@ const maxExamined = 4 * job.MaxJournalEntries
 type effectsReader struct {
 	a     Records
 	left  int // of maxExamined; below 0, effects may have been missed
-	notes map[record.JobID][]uncertain.Task
+	notes map[record.JobID][]uncertaineffect.Task
 }
 
 func newEffectsReader(a Records) effectsReader {
-	return effectsReader{a: a, left: maxExamined, notes: map[record.JobID][]uncertain.Task{}}
+	return effectsReader{a: a, left: maxExamined, notes: map[record.JobID][]uncertaineffect.Task{}}
 }
 
 // EffectsOfStep lists what a new job would repeat if it ran step i of j from its start, or a function
@@ -204,7 +204,7 @@ func (r *effectsReader) ofNotes(e Effect) (all []Effect) {
 	}
 	notes, known := r.notes[j.ID]
 	if !known {
-		notes = uncertain.List(r.a, j, j.Plan.Graph)
+		notes = uncertaineffect.List(r.a, j, j.Plan.Graph)
 		r.notes[j.ID] = notes
 		r.left -= len(notes)
 	}

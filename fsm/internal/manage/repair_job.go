@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
@@ -63,9 +63,9 @@ func confirmNoEffect(t *txn.Tx, asked *job.Job, effect Effect) {
 		t.MarkStep(j, effect.step, job.MarkRejected)
 	}
 	if j.Plan.Graph.Compensable() {
-		uncertain.Unindex(t, j)
-		uncertain.Forget(t, j, effect.step, effect.entry)
-		uncertain.JobSettled(t, j, workflow.AttachedAncestors(t, j), false)
+		uncertaineffect.Unindex(t, j)
+		uncertaineffect.Forget(t, j, effect.step, effect.entry)
+		uncertaineffect.JobSettled(t, j, workflow.AttachedAncestors(t, j), false)
 	}
 }
 

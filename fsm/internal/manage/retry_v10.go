@@ -9,19 +9,19 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 )
 
 // This file decides about a retry with an input before meta.VersionRepair. What it accepts must not
 // change. Its messages are not stored.
 
 // PlanInputChangeV10 decides what a retry of j with an input does, or returns nil if that input equals
-// the job's. It changes nothing. uncompensated is the job's uncertain.List. Precondition: j may be
+// the job's. It changes nothing. uncompensated is the job's uncertaineffect.List. Precondition: j may be
 // retried.
 //
 // Refusals: INVALID, TOO_LARGE, CONFLICT.
 func PlanInputChangeV10(
-	a Ancestry, j *job.Job, input []byte, uncompensated []uncertain.Task,
+	a Ancestry, j *job.Job, input []byte, uncompensated []uncertaineffect.Task,
 ) (*InputChange, *refusal.Refusal) {
 	g, history := j.Plan.Graph, a.History(j)
 	c, r := CompareInput(a, j, input, history, g.Rerun(history))
@@ -58,7 +58,7 @@ func (c *InputChange) checkDecisionsV10(a Ancestry, j *job.Job, history []dag.St
 }
 
 func (c *InputChange) checkStepV10(
-	a Ancestry, j *job.Job, i uint32, h dag.StepHistory, uncompensated []uncertain.Task,
+	a Ancestry, j *job.Job, i uint32, h dag.StepHistory, uncompensated []uncertaineffect.Task,
 ) *refusal.Refusal {
 	s := j.Plan.Steps[i].Step
 	if c.Outdated[i] && s.Compensable() {
@@ -72,7 +72,7 @@ func (c *InputChange) checkStepV10(
 	return nil
 }
 
-func mayHaveActedV10(a Ancestry, j *job.Job, i uint32, h dag.StepHistory, uncompensated []uncertain.Task) bool {
+func mayHaveActedV10(a Ancestry, j *job.Job, i uint32, h dag.StepHistory, uncompensated []uncertaineffect.Task) bool {
 	s, step := &j.Steps[i], j.Plan.Steps[i].Step
 	for _, task := range uncompensated {
 		if task.Job == j.ID && task.Step == step.Name && task.Key != "" {
@@ -116,7 +116,7 @@ func prepareInputV10(t *txn.Tx, j *job.Job, input []byte) (*InputChange, *refusa
 		return nil, nil
 	}
 	t.FlushGroups(j)
-	c, r := PlanInputChangeV10(t, j, input, uncertain.List(t, j, j.Plan.Graph))
+	c, r := PlanInputChangeV10(t, j, input, uncertaineffect.List(t, j, j.Plan.Graph))
 	if c == nil {
 		return nil, r
 	}

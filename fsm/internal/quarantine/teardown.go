@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
@@ -134,7 +134,7 @@ func tearDownStep(t *txn.Tx, j *job.Job, step uint32) {
 			t.ClearTimer(tk.Due, record.TimerBackoff, ref)
 			t.ClearTimer(tk.Due, record.TimerQueueTimeout, ref)
 		}
-		uncertain.Stopped(t, j, ref, tk)
+		uncertaineffect.Stopped(t, j, ref, tk)
 		tk.Abandon()
 		t.MarkTask(j, ref, tk)
 	})

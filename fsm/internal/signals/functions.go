@@ -22,14 +22,6 @@ func Oldest(t *txn.Tx, j *job.Job, name string) uint64 {
 	return 0
 }
 
-// Take consumes that signal, and returns its arrival number and the result of receiving it.
-// Precondition: there is one.
-func Take(t *txn.Tx, j *job.Job, name string) (seq uint64, doc []byte) {
-	var e job.Entry
-	doc = TakeFor(t, j, name, &e)
-	return e.Seq, doc
-}
-
 // TakeFor is like Take, and notes in a journal's entry what PutBackFrom needs beside the result.
 func TakeFor(t *txn.Tx, j *job.Job, name string, e *job.Entry) (doc []byte) {
 	in := loadInbox(t, j)
@@ -38,11 +30,6 @@ func TakeFor(t *txn.Tx, j *job.Job, name string, e *job.Entry) (doc []byte) {
 	l := take(t, j, in, q)
 	e.Direct = l.direct
 	return l.doc()
-}
-
-// PutBack undoes Take for a retry of the job. If the signal was a request, that has its outcome.
-func PutBack(t *txn.Tx, j *job.Job, name string, seq uint64, doc []byte) {
-	PutBackFrom(t, j, name, &job.Entry{Seq: seq, Value: job.Value{Inline: doc}})
 }
 
 // PutBackFrom is PutBack for the signal that an entry has received.

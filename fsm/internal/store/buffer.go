@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fanfold/fanfold/fsm/internal/ordered"
+	"github.com/fanfold/fanfold/fsm/internal/btree"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
@@ -24,10 +24,10 @@ type Buffer struct {
 	spare []Change
 	keys  strings.Builder
 
-	scans  int                  // calls of Between
-	sorted ordered.Set[*Change] // nil until scans exceeds maxLinearScans
-	nextUp int                  // index in order of the first change that sorted lacks
-	groups groupFilter          // of the keys that were set
+	scans  int                // calls of Between
+	sorted btree.Set[*Change] // nil until scans exceeds maxLinearScans
+	nextUp int                // index in order of the first change that sorted lacks
+	groups groupFilter        // of the keys that were set
 }
 
 // Change is the last write to a key.
@@ -169,7 +169,7 @@ func (b *Buffer) Between(low, high []byte, limit int) (found []*Change, visits i
 
 func (b *Buffer) betweenSorted(low, high []byte, limit int) (found []*Change, visits int) {
 	if b.sorted == nil {
-		b.sorted = ordered.New(32, func(x, y *Change) bool { return x.Key < y.Key })
+		b.sorted = btree.New(32, func(x, y *Change) bool { return x.Key < y.Key })
 	}
 	for _, c := range b.order[b.nextUp:] {
 		b.sorted.ReplaceOrInsert(c)

@@ -9,20 +9,20 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/fanfold/fanfold/fsm/internal/rarekeyindex"
 	"github.com/fanfold/fanfold/fsm/internal/record"
-	"github.com/fanfold/fanfold/fsm/internal/sparsekeys"
 )
 
-// rareKeys has an index for each of sparsekeys.Tags.
+// rareKeys has an index for each of rarekeyindex.Tags.
 type rareKeys struct {
 	clock   atomic.Uint64
-	indexes [len(sparsekeys.Tags)]*sparsekeys.Index
+	indexes [len(rarekeyindex.Tags)]*rarekeyindex.Index
 }
 
 func newRareKeys() *rareKeys {
 	r := new(rareKeys)
-	for i, tag := range sparsekeys.Tags {
-		r.indexes[i] = sparsekeys.New(tag, &r.clock)
+	for i, tag := range rarekeyindex.Tags {
+		r.indexes[i] = rarekeyindex.New(tag, &r.clock)
 	}
 	return r
 }
@@ -32,7 +32,7 @@ func (r *rareKeys) note(sorted []*Change) {
 	start := func(tag byte) int {
 		return sort.Search(len(sorted), func(i int) bool { return sorted[i].Key[0] >= tag })
 	}
-	for i, tag := range sparsekeys.Tags {
+	for i, tag := range rarekeyindex.Tags {
 		if changes := sorted[start(tag):start(tag+1)]; len(changes) > 0 {
 			r.indexes[i].Note(len(changes), func(n int) (string, []byte, bool) {
 				return changes[n].Key, changes[n].Value, changes[n].Deleted
@@ -63,10 +63,10 @@ func (s *Store) IndexRareKeys(ctx context.Context) error {
 	return nil
 }
 
-// Selection describes keys in [Low, High), which is within one of sparsekeys.Tags.
+// Selection describes keys in [Low, High), which is within one of rarekeyindex.Tags.
 type Selection struct {
 	Low, High []byte
-	Classes   sparsekeys.Classes // 0: all keys
+	Classes   rarekeyindex.Classes // 0: all keys
 	Reverse   bool
 }
 
@@ -85,7 +85,7 @@ func (r Reader) Select(s Selection, f func(key, value []byte) bool) {
 	if s.Reverse {
 		first, next = it.Last, it.Prev
 	}
-	read := func(span sparsekeys.Span) (more bool) {
+	read := func(span rarekeyindex.Span) (more bool) {
 		defer func() { record.Must(it.Error()) }() // the next seek would forget it
 		if span.High == "" {
 			it.SetBounds([]byte(span.Low), []byte(span.Low+"\x00"))
@@ -101,9 +101,9 @@ func (r Reader) Select(s Selection, f func(key, value []byte) bool) {
 	}
 	snapshot, versioned := r.from.(*snapshotSource)
 	if !versioned || s.Classes == 0 {
-		read(sparsekeys.Span{Low: string(s.Low), High: string(s.High)})
+		read(rarekeyindex.Span{Low: string(s.Low), High: string(s.High)})
 		return
 	}
-	index := snapshot.store.rare.indexes[slices.Index(sparsekeys.Tags[:], s.Low[0])]
+	index := snapshot.store.rare.indexes[slices.Index(rarekeyindex.Tags[:], s.Low[0])]
 	index.Spans(string(s.Low), string(s.High), s.Classes, snapshot.version, s.Reverse)(read)
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/fanfold/fanfold/fsm/internal/rarekeyindex"
 	"github.com/fanfold/fanfold/fsm/internal/record"
-	"github.com/fanfold/fanfold/fsm/internal/sparsekeys"
 )
 
 func TestSelect_AgreesWithScanBesideCommitsAndIndexing(t *testing.T) {
@@ -45,7 +45,7 @@ func TestSelect_AgreesWithScanBesideCommitsAndIndexing(t *testing.T) {
 			return true
 		}
 	}
-	timers := Selection{Low: []byte{record.TagTimer}, High: []byte{record.TagTimer + 1}, Classes: sparsekeys.TaskTimers}
+	timers := Selection{Low: []byte{record.TagTimer}, High: []byte{record.TagTimer + 1}, Classes: rarekeyindex.TaskTimers}
 	for last := false; !last; {
 		last = ctx.Err() != nil
 		snapshot, err := s.Snapshot()

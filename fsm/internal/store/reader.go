@@ -51,7 +51,7 @@ func (p pebbleSource) iterate(low, high []byte) (Iterator, error) {
 type snapshotSource struct {
 	pebbleSource
 	store    *Store
-	version  uint64          // see package sparsekeys
+	version  uint64          // see package rarekeyindex
 	caller   context.Context // nil: scans run to their end
 	keysRead atomic.Uint64
 }

@@ -12,7 +12,7 @@ import (
 // work that exceeds the budget is still completed.
 //
 // All replicas must stop at the same point. Costs are therefore estimated from the state alone,
-// roughly in microseconds of CPU time, and never depend on a clock or a cache (unlike meter.Work).
+// roughly in microseconds of CPU time, and never depend on a clock or a cache (unlike nodestats.Work).
 //
 // The budget and the costs below are part of an entry's effect: changing one needs a new cluster
 // version (meta/version.go).
@@ -46,7 +46,7 @@ func (t *Tx) Spend(cost int) {
 // SpendJob charges for an operation that affects every step of a job.
 func (t *Tx) SpendJob(j *job.Job) { t.Spend(KeyCost + StepCost*len(j.Steps)) }
 
-// SpendSteps is SpendJob for a loop over the job's steps, which it also counts in meter.Work.
+// SpendSteps is SpendJob for a loop over the job's steps, which it also counts in nodestats.Work.
 func (t *Tx) SpendSteps(j *job.Job) {
 	t.CountSteps(len(j.Steps))
 	t.SpendJob(j)

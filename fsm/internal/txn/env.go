@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/store"
 )
@@ -26,8 +26,8 @@ type Env struct {
 	Memory              [MemorySlots]any // the features' in-memory state; replaced when they load
 
 	Releases     releaseLog
-	Meters       meter.Meters
-	JobMeters    meter.Meters // see MeterJobEnd
+	Meters       nodestats.Meters
+	JobMeters    nodestats.Meters // see MeterJobEnd
 	declarations atomic.Pointer[Declarations]
 	Values       *job.ValueCache
 }
@@ -41,7 +41,7 @@ type memory struct {
 	timers       timerQueues
 	Tx           *Tx
 	Writes       store.Buffer                   // the write buffer of Tx; empty if Tx is nil
-	EntryWork    meter.Work                     // the work done since the current entry began
+	EntryWork    nodestats.Work                 // the work done since the current entry began
 	tasks        map[record.TaskRef]*taskRecord // shared with Tx; between transactions it holds runningTasks
 	runningTasks []*taskRecord                  // records of running tasks, kept between transactions
 	checkedTasks []*taskRecord                  // all records of the last transaction, with Options.CheckInvariants

@@ -1,7 +1,7 @@
 package txn
 
 import (
-	"github.com/fanfold/fanfold/fsm/internal/keywindow"
+	"github.com/fanfold/fanfold/fsm/internal/headcache"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
@@ -43,9 +43,9 @@ func (t *Tx) firstUrgent(first int64) int64 {
 // UpcomingPurges returns the retention timers of about the next second, if the due timer x is one
 // whose job has to be read from the store. It returns no timer twice, because jobs that cannot be
 // preloaded would otherwise be read again for each timer.
-func (t *Tx) UpcomingPurges(x Timer) (items []keywindow.Item) {
+func (t *Tx) UpcomingPurges(x Timer) (items []headcache.Item) {
 	timers := &t.Env.timers
-	if x.Kind != record.TimerPurgeJob || !keywindow.Less(timers.preloaded, x.item()) || t.Env.Jobs[x.Ref.Job] != nil {
+	if x.Kind != record.TimerPurgeJob || !headcache.Less(timers.preloaded, x.item()) || t.Env.Jobs[x.Ref.Job] != nil {
 		return nil
 	}
 	n := 0

@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 )
@@ -108,8 +108,8 @@ func (m *Env) NewPlan(key job.PlanKey, g *dag.Graph, encoded []byte) *job.Plan {
 		}
 		if !s.Waits() {
 			queue := m.Names.Queues[sp.Queue]
-			sp.Meter = m.Meters.Of(meter.Route{Namespace: queue.Namespace, Queue: queue.Name, Task: m.Names.Kinds[sp.Kind].Name})
-			sp.MergeMeter = m.Meters.Of(meter.Route{Namespace: queue.Namespace, Queue: queue.Name, Task: m.Names.Kinds[sp.MergeKind].Name})
+			sp.Meter = m.Meters.Of(nodestats.Route{Namespace: queue.Namespace, Queue: queue.Name, Task: m.Names.Kinds[sp.Kind].Name})
+			sp.MergeMeter = m.Meters.Of(nodestats.Route{Namespace: queue.Namespace, Queue: queue.Name, Task: m.Names.Kinds[sp.MergeKind].Name})
 		}
 		p.Steps[i] = sp
 		p.HasCrashLimitOne = p.HasCrashLimitOne || sp.Retry.CrashLimit == 1

@@ -9,20 +9,20 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // sample returns the sample in which to count a task's attempts, or nil if the task has no meter or
 // the current entry is not sampled.
-func (t *Tx) sample(sp *job.StepPlan, ref record.TaskRef) *meter.Sample {
+func (t *Tx) sample(sp *job.StepPlan, ref record.TaskRef) *nodestats.Sample {
 	if sp.Meter == nil || !t.Env.Meters.Counts(t.Index) {
 		return nil
 	}
 	return t.Env.Meters.SampleAt(meterOf(sp, ref), t.Wall)
 }
 
-func meterOf(sp *job.StepPlan, ref record.TaskRef) *meter.Meter {
+func meterOf(sp *job.StepPlan, ref record.TaskRef) *nodestats.Meter {
 	if sp.KindOf(ref) != sp.Kind {
 		return sp.MergeMeter
 	}
@@ -58,7 +58,7 @@ func (t *Tx) MeterEnd(j *job.Job, ref record.TaskRef, why job.AttemptEnd, grante
 	if why == job.EndSuccess {
 		s.Succeeded += uint64(n)
 		m.SucceededMS = t.Wall
-		m.LastSuccess = meter.Span{StartMS: grantedMS, EndMS: t.Now}
+		m.LastSuccess = nodestats.Span{StartMS: grantedMS, EndMS: t.Now}
 	} else {
 		s.Failed += uint64(n)
 		m.Failed += uint64(n)
@@ -86,7 +86,7 @@ func (t *Tx) MeterRecovery(j *job.Job, ref record.TaskRef, tk *job.Task) {
 // MeterError notes the error of a failed attempt, so that a node can say when it first saw it.
 func (t *Tx) MeterError(j *job.Job, e *fsmpb.Error) {
 	if t.Env.Meters.Counts(t.Index) {
-		group := meter.ErrorGroup{Namespace: j.Plan.Namespace, ID: job.ErrorGroup(e, t.Env.State.Version)}
+		group := nodestats.ErrorGroup{Namespace: j.Plan.Namespace, ID: job.ErrorGroup(e, t.Env.State.Version)}
 		t.Env.Meters.AddError(group, t.Wall)
 	}
 }
@@ -106,7 +106,7 @@ func (t *Tx) MeterJobEnd(j *job.Job) {
 	if retried && j.State == record.JobFailure {
 		return
 	}
-	m := t.Env.JobMeters.Of(meter.Route{Namespace: j.Plan.Namespace, Task: j.Plan.Graph.Name})
+	m := t.Env.JobMeters.Of(nodestats.Route{Namespace: j.Plan.Namespace, Task: j.Plan.Graph.Name})
 	s := t.Env.JobMeters.SampleAt(m, t.Wall)
 	lifeMS := uint64(max(j.FinishedMS-j.CreatedMS, 0))
 	if j.State == record.JobSuccess {
@@ -158,24 +158,24 @@ func (t *Tx) MeterWorkerFailure(j *job.Job, s *dispatch.Session, l *dispatch.Lea
 		return
 	}
 	if !permanent || s.Failures[i].Count >= minPermanentStreak {
-		t.Env.Meters.AddToStreak(m, s.ID, l.Kind, s.Failures[i].FirstMS, meter.Span{StartMS: l.GrantedMS, EndMS: t.Now})
+		t.Env.Meters.AddToStreak(m, s.ID, l.Kind, s.Failures[i].FirstMS, nodestats.Span{StartMS: l.GrantedMS, EndMS: t.Now})
 	}
 }
 
 // MeterReading is the result of kernel.Machine.TakeReading.
 type MeterReading struct {
-	Index   uint64          // of the last entry that the samples include
-	Samples []*meter.Sample // since the previous reading, oldest first
-	Jobs    []*meter.Sample // likewise, from MeterJobEnd
+	Index   uint64              // of the last entry that the samples include
+	Samples []*nodestats.Sample // since the previous reading, oldest first
+	Jobs    []*nodestats.Sample // likewise, from MeterJobEnd
 	// Queues has the waiting tasks of each queue that has any, under a Route without a task.
-	Queues map[meter.Route]int64
+	Queues map[nodestats.Route]int64
 	// Routes has the change in waiting tasks since the machine was opened, for each route where it
 	// is not zero. The state counts only by queue, so the initial numbers must come from
 	// kernel.Machine.BacklogView.
-	Routes  map[meter.Route]int64
+	Routes  map[nodestats.Route]int64
 	Workers []VersionedWorker
-	Errors  map[meter.ErrorGroup]int64 // when each first occurred since the previous reading
-	Lost    []meter.LostWorker         // since the previous reading, oldest first
+	Errors  map[nodestats.ErrorGroup]int64 // when each first occurred since the previous reading
+	Lost    []nodestats.LostWorker         // since the previous reading, oldest first
 }
 
 // VersionedWorker is a live session that has declared a version.

@@ -3,8 +3,8 @@ package txn
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/headcache"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/keywindow"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
@@ -69,7 +69,7 @@ const errEndless = "fsm: endless loop: the operation exceeded its work limit"
 func (t *Tx) Enter(s Site) { t.Op = operation{Site: s} }
 
 // EnterGrant starts the operation that grants the head of a lane, and returns that task's job.
-func (t *Tx) EnterGrant(l *dispatch.Lane, head keywindow.Item) *job.Job {
+func (t *Tx) EnterGrant(l *dispatch.Lane, head headcache.Item) *job.Job {
 	t.Enter(Site{PhaseGrant, head.Minor, head.Ref})
 	t.Op.Lane, t.Op.GrantsBefore = l, t.GrantCount()
 	j := t.Job(head.Ref.Job)

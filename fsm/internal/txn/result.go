@@ -6,7 +6,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 )
@@ -40,7 +40,7 @@ type Result struct {
 	// entry at once.
 	More bool
 	// Work is what the entry cost on this replica.
-	Work meter.Work
+	Work nodestats.Work
 }
 
 // Answer is what one command returned. Which fields are set depends on the command.

@@ -2,8 +2,8 @@ package txn
 
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/headcache"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/keywindow"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
@@ -73,11 +73,11 @@ func (x Timer) Key() []byte {
 	return key
 }
 
-func (x Timer) item() keywindow.Item {
-	return keywindow.Item{Major: uint64(x.Due), Minor: uint64(x.Kind), Ref: x.Ref}
+func (x Timer) item() headcache.Item {
+	return headcache.Item{Major: uint64(x.Due), Minor: uint64(x.Kind), Ref: x.Ref}
 }
 
-func timerOf(i keywindow.Item, tag byte) Timer {
+func timerOf(i headcache.Item, tag byte) Timer {
 	return Timer{int64(i.Major), record.TimerKind(i.Minor), i.Ref, tag}
 }
 
@@ -92,20 +92,20 @@ const (
 
 // timerQueues holds the earliest timers of each key range in memory.
 type timerQueues struct {
-	elapsed, wall, held *keywindow.Window
-	preloaded           keywindow.Item // the last timer that UpcomingPurges has returned
+	elapsed, wall, held *headcache.Window
+	preloaded           headcache.Item // the last timer that UpcomingPurges has returned
 }
 
 // newTimerQueues returns queues that fill themselves from the store when they are first read.
 func newTimerQueues() timerQueues {
 	return timerQueues{
-		elapsed: keywindow.NewUnread(timerWindow),
-		wall:    keywindow.NewUnread(timerWindow),
-		held:    keywindow.NewUnread(timerWindow),
+		elapsed: headcache.NewUnread(timerWindow),
+		wall:    headcache.NewUnread(timerWindow),
+		held:    headcache.NewUnread(timerWindow),
 	}
 }
 
-func (q *timerQueues) of(tag byte) *keywindow.Window {
+func (q *timerQueues) of(tag byte) *headcache.Window {
 	switch tag {
 	case record.TagWall:
 		return q.wall
@@ -218,7 +218,7 @@ func (t *Tx) NextDue() (due int64) {
 
 // firstTimer returns the earliest timer of one key range.
 func (t *Tx) firstTimer(tag byte) (Timer, bool) {
-	first, ok := t.Env.timers.of(tag).First(func(after keywindow.Item, n int) (items []keywindow.Item) {
+	first, ok := t.Env.timers.of(tag).First(func(after headcache.Item, n int) (items []headcache.Item) {
 		key := timerOf(after, tag).Key()
 		t.AscendUncharged(append(key, 0), []byte{key[0] + 1}, n, func(k, _ []byte) { items = append(items, ParseTimer(k).item()) })
 		return items

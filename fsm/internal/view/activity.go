@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 )
@@ -23,7 +23,7 @@ type ActivityView struct {
 	Detail   string
 	// Route, Step and Partition belong to the step that determines the activity. If there is no
 	// such step, Route and Partition are the job's first ones.
-	meter.Route
+	nodestats.Route
 	Step, Partition      string
 	Attempt, MaxAttempts uint32
 	SinceMS, UntilMS     int64
@@ -61,7 +61,7 @@ func (v View) Activity(id record.JobID, queue, task string) (a ActivityView, err
 	case at >= 0:
 		d := &s.Steps[at]
 		a.Step, a.Partition = g.Steps[d.Step].Name, d.Partition
-		a.Route = cmp.Or(d.Route, meter.Route{Namespace: j.Namespace, Queue: a.Queue})
+		a.Route = cmp.Or(d.Route, nodestats.Route{Namespace: j.Namespace, Queue: a.Queue})
 		v.describe(&a, j, g, d.Step, throttles[d.Step])
 	case a.Activity == ActivityPaused:
 		h := v.pauseState(j, g)

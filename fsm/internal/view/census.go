@@ -9,10 +9,10 @@ import (
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
+	"github.com/fanfold/fanfold/fsm/internal/rarekeyindex"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/internal/sparsekeys"
 	"github.com/fanfold/fanfold/fsm/internal/store"
 )
 
@@ -23,7 +23,7 @@ import (
 // RouteCensus describes the tasks of one route that are not in their queue. It leaves out paused
 // jobs.
 type RouteCensus struct {
-	meter.Route
+	nodestats.Route
 	Retrying uint64 // tasks that back off and have failed before
 	Later    uint64 // tasks that back off or snooze, and those of the next maxDelayedRead delayed jobs
 	// CommonError is the most common error among maxErrorsRead of the retrying tasks.
@@ -71,11 +71,11 @@ const (
 // It reads all of those tasks, so callers should limit how often they call it.
 func (v View) Census(wallMS int64) (all []*RouteCensus, err error) {
 	defer record.Catch(&err)
-	c := census{v: v, jobs: v.Summarizer(), nowMS: v.State.Elapsed(wallMS), routes: map[meter.Route]*RouteCensus{}}
+	c := census{v: v, jobs: v.Summarizer(), nowMS: v.State.Elapsed(wallMS), routes: map[nodestats.Route]*RouteCensus{}}
 	c.failingChildren = map[record.TaskRef]uint32{}
 	delayed := 0
 	for _, tag := range []byte{record.TagTimer, record.TagWall} {
-		timers := store.Selection{Low: []byte{tag}, High: []byte{tag + 1}, Classes: sparsekeys.TaskTimers}
+		timers := store.Selection{Low: []byte{tag}, High: []byte{tag + 1}, Classes: rarekeyindex.TaskTimers}
 		v.Disk.Store.Select(timers, func(k, _ []byte) bool {
 			switch _, kind, ref := record.ParseTimer(k); {
 			case kind == record.TimerBackoff:
@@ -102,7 +102,7 @@ type census struct {
 	jobs   *Summarizer
 	nowMS  int64 // elapsed time
 	batch  []censusTask
-	routes map[meter.Route]*RouteCensus
+	routes map[nodestats.Route]*RouteCensus
 
 	failingChildren map[record.TaskRef]uint32 // by the step of their list
 }
@@ -140,7 +140,7 @@ func (c *census) flush() {
 	c.batch = c.batch[:0]
 }
 
-func (c *census) of(r meter.Route) *RouteCensus {
+func (c *census) of(r nodestats.Route) *RouteCensus {
 	if c.routes[r] == nil {
 		c.routes[r] = &RouteCensus{Route: r, errors: map[uint64]int{}}
 	}

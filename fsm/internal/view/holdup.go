@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/unique"
 )
@@ -153,11 +153,11 @@ func (c *census) firstDue(ids []record.JobID) (first *job.Job, dueMS int64) {
 	return nil, 0
 }
 
-func (c *census) firstRoute(j *job.Job) meter.Route {
+func (c *census) firstRoute(j *job.Job) nodestats.Route {
 	if routes := c.jobs.shape(j).routes; len(routes) > 0 {
 		return routes[0]
 	}
-	return meter.Route{Namespace: j.Namespace}
+	return nodestats.Route{Namespace: j.Namespace}
 }
 
 func (c *census) describeWaiters(line *ContendedKey) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/rarekeyindex"
 	"github.com/fanfold/fanfold/fsm/internal/record"
-	"github.com/fanfold/fanfold/fsm/internal/sparsekeys"
 	"github.com/fanfold/fanfold/fsm/internal/store"
 )
 
@@ -34,10 +34,10 @@ func (s *JobScan) selection() store.Selection {
 		keys.High = record.KeyJob(s.After)
 	}
 	if s.Filter.State != 0 {
-		keys.Classes = sparsekeys.JobsIn(s.Filter.State)
+		keys.Classes = rarekeyindex.JobsIn(s.Filter.State)
 	} else if !slices.Contains(s.States, record.JobSuccess) {
 		for _, state := range s.States {
-			keys.Classes |= sparsekeys.JobsIn(state)
+			keys.Classes |= rarekeyindex.JobsIn(state)
 		}
 	}
 	return keys
@@ -78,7 +78,7 @@ func (v View) prefilter(s *JobScan) func(encoded []byte) bool {
 		parts = append(parts, f.PartOf[:])
 	}
 	return func(encoded []byte) bool {
-		head, ok := sparsekeys.PeekJob(encoded)
+		head, ok := rarekeyindex.PeekJob(encoded)
 		switch {
 		case !ok:
 			return true // DecodeJob reports the damage

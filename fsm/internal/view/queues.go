@@ -7,7 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
@@ -118,9 +118,9 @@ func queueView(q *dispatch.Queue) *QueueView {
 }
 
 // Backlog counts the waiting tasks of each route, as their queues count them.
-func (v View) Backlog() (routes map[meter.Route]int64, err error) {
+func (v View) Backlog() (routes map[nodestats.Route]int64, err error) {
 	defer record.Catch(&err)
-	routes = map[meter.Route]int64{}
+	routes = map[nodestats.Route]int64{}
 	z := v.Summarizer()
 	v.eachJob(JobScan{Filter: JobFilter{State: record.JobRunning}, OldestFirst: true}, func(j *job.Job) bool {
 		j = z.withAllSteps(j)

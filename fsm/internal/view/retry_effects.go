@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/signals"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 )
 
 // RetryEffects is what a retry or a rewind does that its list of steps does not show. All warnings
@@ -105,7 +105,7 @@ func (l namedList) String() string { return strings.Join(l.all(), ", ") }
 type effectsWalk struct {
 	v       View
 	family  manage.Ancestry
-	unnoted *uncertain.Inference
+	unnoted *uncertaineffect.Inference
 	asked   record.JobID
 	cuts    map[record.TaskRef]uint64 // the entries that a rewind keeps, by function
 	visited map[record.JobID]bool
@@ -286,7 +286,7 @@ func (v View) keyWarnings(j *job.Job) []string {
 
 // repeatsUncertain notes the job's own tasks that are listed as not compensated, and get a new key.
 func (w *effectsWalk) repeatsUncertain(j *job.Job, getsNewKey func(step string) bool) {
-	tasks := append(uncertain.List(w.v.Disk, j, j.Plan.Graph), w.unnoted.OfJob(j)...)
+	tasks := append(uncertaineffect.List(w.v.Disk, j, j.Plan.Graph), w.unnoted.OfJob(j)...)
 	for _, task := range tasks {
 		w.left--
 		if task.Job == j.ID && getsNewKey(task.Step) && !w.trustsOperator {
@@ -385,7 +385,7 @@ func (w *effectsWalk) eachChild(j *job.Job, i uint32, replaced bool, f func(reco
 
 // allCertain reports whether a job lists no task as not compensated.
 func (w *effectsWalk) allCertain(j *job.Job) bool {
-	return len(uncertain.List(w.v.Disk, j, j.Plan.Graph)) == 0 && len(w.unnoted.OfFamily(j)) == 0
+	return len(uncertaineffect.List(w.v.Disk, j, j.Plan.Graph)) == 0 && len(w.unnoted.OfFamily(j)) == 0
 }
 
 func onlyTasks(g *dag.Graph) bool {

@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 )
 
 // RetryPlanWithInput is RepairPlan for a corrected input of the job.
@@ -87,7 +87,7 @@ func (v View) planRepair(j *job.Job, repair job.Repair) (*manage.InputChange, []
 		return nil, nil, r
 	}
 	if !family.Since(meta.VersionRepair) {
-		change, r := manage.PlanInputChangeV10(family, j, repair.Input, uncertain.List(v.Disk, j, j.Plan.Graph))
+		change, r := manage.PlanInputChangeV10(family, j, repair.Input, uncertaineffect.List(v.Disk, j, j.Plan.Graph))
 		return change, nil, r
 	}
 	plan, r := manage.PlanRepair(family, j, repair)

@@ -128,14 +128,6 @@ func (v View) RunningOn(session uint64, limit int) (all []RunningView, err error
 	return all, nil
 }
 
-// Announced reports whether a session exists and has announced its task defaults.
-func (v View) Announced(session uint64) bool {
-	var err error
-	defer record.Catch(&err) // report false on error: announcing again is harmless
-	b := v.Disk.Get(record.KeySession(session))
-	return b != nil && dispatch.DecodeSession(session, b).Announced
-}
-
 // SlotHolders lists the sessions that could run a step of a job, and the attempts that occupy the
 // slots in which it could run. Prefetched attempts are left out.
 func (v View) SlotHolders(id record.JobID, step string) (sessions []uint64, fences []record.Fence, err error) {

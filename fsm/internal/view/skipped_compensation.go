@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 )
 
 // keptEffectWarnings says that a job was canceled without compensation, and names the steps of its
@@ -80,7 +80,7 @@ func (v View) rejectedTasks(j *job.Job, i uint32) (refs []record.TaskRef) {
 	prefix := job.KeyStepPart(j.ID, record.PartTask, i)
 	v.Disk.Ascend(prefix, record.PrefixEnd(prefix), maxRejectionsExamined, func(key, value []byte) {
 		ref, tk := record.ParseTaskPart(key), job.DecodeTask(value)
-		if tk.State == record.TaskDead && tk.Tries == 1 && uncertain.ClearlyRejects(v.lastError(ref)) {
+		if tk.State == record.TaskDead && tk.Tries == 1 && uncertaineffect.ClearlyRejects(v.lastError(ref)) {
 			refs = append(refs, ref)
 		}
 	})

@@ -7,7 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
@@ -41,10 +41,10 @@ func ParseActivity(name string) (Activity, bool) {
 // StepActivity is one activity of a step. A map can have several at once. The activity is never THROTTLED,
 // because throttling changes independently of the job; Summary.Current derives it.
 type StepActivity struct {
-	meter.Route // has no queue or task if the step needs no worker
-	Activity    Activity
-	Partition   string
-	Step        uint32
+	nodestats.Route // has no queue or task if the step needs no worker
+	Activity        Activity
+	Partition       string
+	Step            uint32
 }
 
 // Summary holds the fields of a job that filters and counts need.
@@ -55,8 +55,8 @@ type Summary struct {
 	Whole                 Activity // PAUSED or COMPENSATING, which override the activities of the steps
 	Errors                bool     // the job or one of its attempts has failed
 	CreatedMS, FinishedMS int64
-	Partition             string        // the job's, or that of its first step with PartitionBy
-	Routes                []meter.Route // the distinct routes of all steps; shared and read-only
+	Partition             string            // the job's, or that of its first step with PartitionBy
+	Routes                []nodestats.Route // the distinct routes of all steps; shared and read-only
 	Steps                 []StepActivity
 }
 
@@ -101,8 +101,8 @@ type shapeKey struct {
 // shape caches what all jobs with one graph and namespace have in common.
 type shape struct {
 	graph  *dag.Graph
-	steps  []meter.Route
-	routes []meter.Route
+	steps  []nodestats.Route
+	routes []nodestats.Route
 	keyed  int // index of the first plain step with PartitionBy, or -1
 }
 
@@ -116,16 +116,6 @@ const (
 
 // Summarizer returns a reader of summaries.
 func (v View) Summarizer() *Summarizer { return &Summarizer{v: v, shapes: map[shapeKey]*shape{}} }
-
-// Of returns the summary of a job, or ErrNotFound.
-func (z *Summarizer) Of(id record.JobID) (s *Summary, err error) {
-	defer record.Catch(&err)
-	j := job.ReadJob(z.v.Disk, id)
-	if j == nil {
-		return nil, job.ErrNotFound
-	}
-	return z.summarize(j), nil
-}
 
 // Each calls f for the jobs with IDs below the given one (zero: all), newest first, until f returns
 // false.
@@ -169,13 +159,13 @@ func (z *Summarizer) shape(j *job.Job) *shape {
 		return sh
 	}
 	g := z.v.StoredGraph(j.Graph)
-	sh, seen := &shape{graph: g, steps: make([]meter.Route, g.Len()), keyed: -1}, map[meter.Route]bool{}
+	sh, seen := &shape{graph: g, steps: make([]nodestats.Route, g.Len()), keyed: -1}, map[nodestats.Route]bool{}
 	for i := range g.Steps {
 		s := &g.Steps[i]
 		if s.Waits() {
 			continue
 		}
-		r := meter.Route{Namespace: j.Namespace, Queue: s.Options.WithDefaults().Queue, Task: s.Task}
+		r := nodestats.Route{Namespace: j.Namespace, Queue: s.Options.WithDefaults().Queue, Task: s.Task}
 		sh.steps[i] = r
 		for _, r.Task = range [...]string{s.Task, s.Merge} {
 			if r.Task != "" && !seen[r] {

@@ -4,13 +4,13 @@ import (
 	"bytes"
 
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
 // TaskLane names the tasks of a route that have one fairness key.
 type TaskLane struct {
-	meter.Route
+	nodestats.Route
 	Partition string
 }
 

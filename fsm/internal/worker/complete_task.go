@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
@@ -49,7 +49,7 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 	lease.Drop(t, s, fence, l)
 	tk := t.Task(j, ref)
 	lease.CancelOtherAttempt(t, ref, tk, fence)
-	uncertain.Succeeded(t, j, ref)
+	uncertaineffect.Succeeded(t, j, ref)
 	payload.SetResult(t, j, ref, job.TaskResult{Fence: fence, Value: v, By: lease.DescribeAttempt(t, tk, s, l)})
 	t.MeterRecovery(j, ref, tk)
 	tk.Attempts++

@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
@@ -57,7 +57,7 @@ func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, policy *dag.Retry, catch func(*fs
 	}
 	after := min(c.RetryAfterMs, dag.MaxDurationMS) // the sum must not overflow
 	if waitsPastDeadline(t, j, ref, tk, c) {
-		uncertain.Stopped(t, j, ref, tk)
+		uncertaineffect.Stopped(t, j, ref, tk)
 		dead := t.Env.State.Dead
 		failAttempt(t, j, ref, tk, s, fence, l, failedAttempt{why: job.EndError, permanent: true, err: &fsmpb.Error{
 			Type: "fanfold.Timeout", Message: "the task asked to wait beyond its retry deadline",
@@ -65,7 +65,7 @@ func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, policy *dag.Retry, catch func(*fs
 		return txn.Answer{Job: j.ID, State: j.State, Dead: t.Env.State.Dead > dead}
 	}
 	if c.Snooze || c.RateLimitedMs > 0 { // a later rejection says nothing about this attempt
-		uncertain.Note(t, j, ref, uncertain.Failed)
+		uncertaineffect.Note(t, j, ref, uncertaineffect.Failed)
 	}
 	if c.Snooze {
 		t.Env.State.Snoozes++
@@ -141,12 +141,12 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	discard := a.discard || slices.Contains(retry.DiscardOn, a.err.Type)
 	permanent := a.permanent || slices.Contains(retry.PermanentOn, a.err.Type)
 	gaveUp := (permanent || discard) && !a.exhausted // because of the error, not for lack of attempts
-	rejected := gaveUp && uncertain.RejectsIn(t, a.err)
+	rejected := gaveUp && uncertaineffect.RejectsIn(t, a.err)
 	if !rejected || tk.Attempts > 0 { // an earlier attempt has no note if it preceded the upgrade
-		uncertain.Note(t, j, ref, uncertain.Failed)
+		uncertaineffect.Note(t, j, ref, uncertaineffect.Failed)
 	}
 	only := tk.Attempts+tk.Crashes == 0 && j.Plan.Steps[ref.Step].Plain()
-	clearlyRejected := rejected && (t.Since(meta.VersionClearRejections) || !uncertain.MentionsLostResponseV10(a.err))
+	clearlyRejected := rejected && (t.Since(meta.VersionClearRejections) || !uncertaineffect.MentionsLostResponseV10(a.err))
 	noEffect := clearlyRejected || (permanent && undecodedInput(a.err))
 	if only && noEffect && t.Since(meta.VersionRetryInput) {
 		t.MarkStep(j, ref.Step, job.MarkRejected)

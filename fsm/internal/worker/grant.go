@@ -3,9 +3,9 @@ package worker
 import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/headcache"
 	"github.com/fanfold/fanfold/fsm/internal/isolation"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/keywindow"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
@@ -30,12 +30,12 @@ func (t Granter) AtGrantLimit() bool {
 	return t.GrantCount() >= maxGrants || t.Spent() || t.Recovery.StopsGrants(t.GrantCount())
 }
 
-func (t Granter) Grant(from *dispatch.Lane, head keywindow.Item, g *dispatch.SlotGroup) {
+func (t Granter) Grant(from *dispatch.Lane, head headcache.Item, g *dispatch.SlotGroup) {
 	grantTask(t.Tx, t.EnterGrant(from, head), from, head, g)
 	t.LeaveGrant()
 }
 
-func (t Granter) GrantSome(q *dispatch.Queue, from *dispatch.Lane, head keywindow.Item, g *dispatch.SlotGroup) {
+func (t Granter) GrantSome(q *dispatch.Queue, from *dispatch.Lane, head headcache.Item, g *dispatch.SlotGroup) {
 	if j := t.EnterGrant(from, head); !grantRange(t.Tx, q, j, head, g) {
 		grantTask(t.Tx, j, from, head, g)
 	}
@@ -52,24 +52,24 @@ func (t Granter) UpcomingFence() record.Fence {
 	return record.Fence{Index: t.Index, Pos: t.NextFencePos}
 }
 
-func (t Granter) SuspectAt(from *dispatch.Lane, head keywindow.Item) isolation.Suspect {
+func (t Granter) SuspectAt(from *dispatch.Lane, head headcache.Item) isolation.Suspect {
 	tk := t.Task(t.EnterGrant(from, head), head.Ref)
 	t.Op.Site = txn.Site{}
 	return isolation.Suspect{LengthMS: tk.Suspicion.TrialMS(), Size: tk.Trial.Size(), Repeat: tk.Trial == job.TrialRepeat}
 }
 
-func (t Granter) ReadLane(l *dispatch.Lane, after keywindow.Item, n int) (items []keywindow.Item) {
+func (t Granter) ReadLane(l *dispatch.Lane, after headcache.Item, n int) (items []headcache.Item) {
 	at := l.Place(after.Minor)
 	low := append(at.Key(after.Ref.Shard), 0)
 	t.AscendUncharged(low, record.PrefixEnd(record.KeyLane(at.Queue, at.Kind, at.Part, at.Priority)), n, func(k, v []byte) {
 		ref, _ := record.ParseRef(v)
-		items = append(items, keywindow.Item{Major: uint64(at.Priority), Minor: record.ParseRunnable(k).Seq, Ref: ref})
+		items = append(items, headcache.Item{Major: uint64(at.Priority), Minor: record.ParseRunnable(k).Seq, Ref: ref})
 	})
 	lease.Preload(t.Tx, items)
 	return items
 }
 
-func (t Granter) ReadKept(l *dispatch.Lane, after keywindow.Item, n int) (items []keywindow.Item) {
+func (t Granter) ReadKept(l *dispatch.Lane, after headcache.Item, n int) (items []headcache.Item) {
 	at := l.Place(0)
 	low := append(dispatch.AppendKeptItem(at.KeptPrefix(), after), 0)
 	t.AscendUncharged(low, record.PrefixEnd(at.KeptPrefix()), n, func(k, v []byte) {
@@ -81,7 +81,7 @@ func (t Granter) ReadKept(l *dispatch.Lane, after keywindow.Item, n int) (items 
 
 // grantTask leases the task at the head of a lane to a slot of g, and adds the grant to the entry's
 // result. If the head is a group, it leases the group's next task.
-func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head keywindow.Item, g *dispatch.SlotGroup) {
+func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head headcache.Item, g *dispatch.SlotGroup) {
 	t.Spend(txn.GrantCost)
 	ref := head.Ref
 	sp := &j.Plan.Steps[ref.Step]
@@ -197,7 +197,7 @@ var RangesPerPrefetch = uint32(8)
 // grantRange leases consecutive items of the map at the head of a lane as one txn.LeaseRange, and
 // reports whether it did. Only prefetched items go into ranges. Items that fill a slot, or that
 // limits or partitions have to count, are granted one by one.
-func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head keywindow.Item, g *dispatch.SlotGroup) bool {
+func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head headcache.Item, g *dispatch.SlotGroup) bool {
 	if head.Ref.Shard != meta.GroupShard || !t.Env.MayGrantRange(q, g) || !t.Since(meta.VersionItems) {
 		return false
 	}

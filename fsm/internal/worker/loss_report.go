@@ -3,13 +3,13 @@ package worker
 import (
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
 // lossReport collects what the node's history keeps of a lost session. It is not replicated.
-type lossReport struct{ meter.LostWorker }
+type lossReport struct{ nodestats.LostWorker }
 
 // add counts a task of the session, after the loss has been applied to it.
 func (r *lossReport) add(j *job.Job, ref record.TaskRef, tk *job.Task, task string) {
@@ -21,7 +21,7 @@ func (r *lossReport) add(j *job.Job, ref record.TaskRef, tk *job.Task, task stri
 	default: // it continues with its speculative attempt, or its job has ended
 		return
 	}
-	if len(r.Tasks) < meter.MaxLostTasks {
+	if len(r.Tasks) < nodestats.MaxLostTasks {
 		r.Tasks = append(r.Tasks, lostTask(j, ref, task, tk.State == record.TaskDead))
 	}
 }
@@ -33,9 +33,9 @@ func (r *lossReport) addInterrupted(j *job.Job, ref record.TaskRef, task string,
 	}
 }
 
-func lostTask(j *job.Job, ref record.TaskRef, task string, dead bool) meter.LostTask {
+func lostTask(j *job.Job, ref record.TaskRef, task string, dead bool) nodestats.LostTask {
 	sp := &j.Plan.Steps[ref.Step]
-	return meter.LostTask{Job: j.ID.String(), Step: sp.Step.Name, Task: task, Shard: ref.Shard, Item: !sp.Plain(), Dead: dead}
+	return nodestats.LostTask{Job: j.ID.String(), Step: sp.Step.Name, Task: task, Shard: ref.Shard, Item: !sp.Plain(), Dead: dead}
 }
 
 // file hands the report to the meters.

@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
@@ -94,7 +94,7 @@ func expireRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
 	lease.CountGroupLease(t, j, ref)
 	e := &fsmpb.Error{Type: "fanfold.Timeout", Message: "the retry deadline passed while the task waited in its queue"}
 	lease.StoreAttempt(t, ref, tk, job.Attempt{Began: t.Now, Ended: t.Now, Fence: record.Fence{Index: t.Index}, Why: job.EndError, Err: e})
-	uncertain.Stopped(t, j, ref, tk)
+	uncertaineffect.Stopped(t, j, ref, tk)
 	markDead(t, j, ref, tk, e)
 	return true
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 )
 
 // MarkCompensated marks a step as compensated, or a finally step as run by the compensation job.
@@ -120,7 +120,7 @@ func HadEffect(t *txn.Tx, j *job.Job, ref record.TaskRef) (effect, known bool) {
 			return true, true
 		}
 	}
-	due := uncertain.Due(t, j, ref)
+	due := uncertaineffect.Due(t, j, ref)
 	if due || j.Plan.Steps[ref.Step].Opts.UndoUncertain { // its history may show attempts that are compensated
 		return due, false
 	}
@@ -128,7 +128,7 @@ func HadEffect(t *txn.Tx, j *job.Job, ref record.TaskRef) (effect, known bool) {
 }
 
 // wasInterrupted reports whether the history of a task has an interrupted attempt in the current
-// round. That covers what has no note in package uncertain: finally steps, and attempts from before
+// round. That covers what has no note in package uncertaineffect: finally steps, and attempts from before
 // meta.VersionUnknownOutcomes.
 func wasInterrupted(t *txn.Tx, j *job.Job, ref record.TaskRef) (interrupted bool) {
 	low := record.KeyAttempts(ref)

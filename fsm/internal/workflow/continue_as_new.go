@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 )
 
 // Continue-as-new (dag.Graph.Again) restarts a job with a new input when all of its steps are done.
@@ -89,7 +89,7 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 	}
 	t.SpendSteps(j)
 	if j.Plan.Graph.Compensable() {
-		uncertain.RunEnded(t, j, AttachedAncestors(t, j))
+		uncertaineffect.RunEnded(t, j, AttachedAncestors(t, j))
 	}
 	t.RemoveUsage(j)
 	consumed := t.Since(meta.VersionPromptAgain) && t.Env.Hooks.RunEnded(t, j)

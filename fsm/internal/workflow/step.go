@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 )
 
 // Start starts a new, retried or continued job by activating every step whose dependencies are
@@ -161,7 +161,7 @@ func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
 		skipStreamingFolds(t, j, i)
 	}
 	advanceRaces(t, j, i)
-	if !j.State.Ended() && uncertain.LeftBehind(t, j, i) {
+	if !j.State.Ended() && uncertaineffect.LeftBehind(t, j, i) {
 		t.Env.Hooks.RaceDecided(t, j) // those tasks are compensated like losers
 	}
 	if finishRun(t, j) && !j.State.Ended() {

@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 )
 
 // node is the real state machine on a file system in memory.
@@ -90,7 +90,7 @@ func (n *node) restart(fromSnapshot bool) {
 // checkNothingInferred panics if a job is taken for one that has ended under an older cluster version,
 // and so lists a task that was compensated or had no effect.
 func checkNothingInferred(v *fsm.View, id record.JobID) {
-	inference := uncertain.NewInference(v.Disk, v.StoredGraph, meta.Version)
+	inference := uncertaineffect.NewInference(v.Disk, v.StoredGraph, meta.Version)
 	if tasks := inference.OfJob(job.ReadJob(v.Disk, id)); len(tasks) > 0 {
 		panic(fmt.Sprintf("step %s is listed without a note: %s", tasks[0].Step, tasks[0].Reason()))
 	}

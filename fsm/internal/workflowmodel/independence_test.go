@@ -30,7 +30,7 @@ func TestModel_UsesOnlyTheDataTypesOfDag(t *testing.T) {
 	for line := range strings.Lines(string(listed)) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		exports[path] = file
-		if strings.HasPrefix(path, "github.com/") && !slices.Contains([]string{dag, dag + "/jsonsyntax", dag + "/portable"}, path) && !strings.HasSuffix(path, "/model") {
+		if strings.HasPrefix(path, "github.com/") && !slices.Contains([]string{dag, dag + "/portable"}, path) && !strings.HasSuffix(path, "/workflowmodel") {
 			t.Errorf("the model depends on %s", path)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/report"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/stepfault"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/timeline"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/timeseries"
 )
 
 // judge sets the verdict on the user's application, and writes the HTML report.
@@ -42,9 +42,9 @@ func (r *run) judge(replay *committedlog.Ledger) error {
 	run := &report.Run{
 		Title: "Chaos test of " + r.App.Worker, Nodes: len(r.site.Nodes), Workers: r.App.Workers, LogStore: "wal", Seed: r.Seed,
 		Seconds: e.Load.Seconds(), Again: r.App.Again, Faults: r.allFaults(), Verdicts: r.verdicts(), Jobs: r.figures(),
-		Gaps: timeline.Gaps(e.Ops, e.Faults, e.Load), Outage: timeline.Outage(e.Ops, nil, e.Faults, e.Load),
-		Leaders:    timeline.Leaders(replay.Entries, e.Samples, r.start),
-		Invalid:    r.whyInconclusive(timeline.Completions(replay.Entries, r.start)),
+		Gaps: timeseries.Gaps(e.Ops, e.Faults, e.Load), Outage: timeseries.Outage(e.Ops, nil, e.Faults, e.Load),
+		Leaders:    timeseries.Leaders(replay.Entries, e.Samples, r.start),
+		Invalid:    r.whyInconclusive(timeseries.Completions(replay.Entries, r.start)),
 		Coverage:   r.covered.Rows,
 		Untested:   r.gaps(),
 		Unfinished: r.report.Unfinished,

@@ -58,7 +58,7 @@ func (s *logStore) DeleteRange(low, high uint64) error {
 	}
 	if high < last {
 		if err := s.keep(low, high); err != nil {
-			return fmt.Errorf("archive: %w", err)
+			return fmt.Errorf("logarchive: %w", err)
 		}
 	}
 	return s.LogStore.DeleteRange(low, high)

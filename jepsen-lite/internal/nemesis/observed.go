@@ -11,7 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/jepsen-lite/child"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/observer"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/canaryclient"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/testcluster"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -38,7 +38,7 @@ func init() {
 
 const (
 	// judgeTimeout limits one fault. It leaves time to find hung waits in several rounds.
-	judgeTimeout = 6 * observer.HungAfter
+	judgeTimeout = 6 * canaryclient.HungAfter
 	// idleFor keeps the streams idle until the followers have given up the old leader.
 	idleFor = 1500 * time.Millisecond
 )

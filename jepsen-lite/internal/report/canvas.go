@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/timeline"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/timeseries"
 	"github.com/fanfold/fanfold/jepsen-lite/plot"
 )
 
@@ -27,7 +27,7 @@ const (
 type canvas struct {
 	until   time.Duration
 	faults  []evidence.Fault
-	leaders []timeline.Leader
+	leaders []timeseries.Leader
 }
 
 // scale returns the time scale, in nanoseconds.

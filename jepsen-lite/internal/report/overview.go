@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/internal/history"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/timeline"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/timeseries"
 	"github.com/fanfold/fanfold/jepsen-lite/plot"
 )
 
@@ -23,7 +23,7 @@ const (
 
 // overview draws the chart that opens the report: a lane for each nemesis and one for the leaders,
 // above the throughput and its longest outage.
-func (c *canvas) overview(ops []history.Op, completions []time.Duration, outage timeline.Gap, width time.Duration) template.HTML {
+func (c *canvas) overview(ops []history.Op, completions []time.Duration, outage timeseries.Gap, width time.Duration) template.HTML {
 	var b strings.Builder
 	top := 2.0
 	lanes := map[string]float64{}

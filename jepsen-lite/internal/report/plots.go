@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/internal/history"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/timeline"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/timeseries"
 	"github.com/fanfold/fanfold/jepsen-lite/plot"
 )
 
@@ -79,7 +79,7 @@ func legend(class, label string, i int) string {
 func (c *canvas) latency(ops []history.Op, kind string, width time.Duration) template.HTML {
 	const height = 140
 	y := plot.Scale{From: logScaleMin, To: 0.01, Begin: height, End: headroom, Log: true}
-	rates := timeline.Rates(ops, kind, width, c.until)
+	rates := timeseries.Rates(ops, kind, width, c.until)
 	for _, r := range rates {
 		y.To = max(y.To, r.Max.Seconds())
 	}
@@ -93,11 +93,11 @@ func (c *canvas) latency(ops []history.Op, kind string, width time.Duration) tem
 	b.WriteString(marks(y, labels))
 	for i, l := range []struct {
 		label string
-		of    func(timeline.Rate) time.Duration
+		of    func(timeseries.Rate) time.Duration
 	}{
-		{"median", func(r timeline.Rate) time.Duration { return r.P50 }},
-		{"99th percentile", func(r timeline.Rate) time.Duration { return r.P99 }},
-		{"slowest", func(r timeline.Rate) time.Duration { return r.Max }},
+		{"median", func(r timeseries.Rate) time.Duration { return r.P50 }},
+		{"99th percentile", func(r timeseries.Rate) time.Duration { return r.P99 }},
+		{"slowest", func(r timeseries.Rate) time.Duration { return r.Max }},
 	} {
 		var values []float64
 		for _, r := range rates {

@@ -17,7 +17,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/internal/diagnosis"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/history"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/timeline"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/timeseries"
 )
 
 // Run is the input of a report, besides the evidence.
@@ -35,9 +35,9 @@ type Run struct {
 	Invalid     []string
 	Submissions evidence.Submissions
 	Faults      []evidence.Fault
-	Gaps        []timeline.Gap
-	Outage      timeline.Gap
-	Leaders     []timeline.Leader
+	Gaps        []timeseries.Gap
+	Outage      timeseries.Gap
+	Leaders     []timeseries.Leader
 	Vitals      []evidence.NodeVitals
 	// Title and Jobs replace Workload and Submissions for a run of the user's own application.
 	Title string
@@ -111,7 +111,7 @@ type counts struct {
 }
 
 func count(ops []history.Op) (all []counts) {
-	for _, kind := range timeline.Kinds(ops) {
+	for _, kind := range timeseries.Kinds(ops) {
 		n := counts{Kind: kind}
 		for _, op := range ops {
 			switch {
@@ -159,7 +159,7 @@ func draw(r Run, e *evidence.Evidence) (overview *picture, others []picture) {
 	c := canvas{until: e.Load, faults: r.Faults, leaders: r.Leaders}
 	width := bucketWidth(e.Load)
 	loaded := slices.DeleteFunc(slices.Clone(e.Ops), func(op history.Op) bool { return op.Begin >= e.Load })
-	completions := timeline.Completions(e.Ledger.Entries, e.Start)
+	completions := timeseries.Completions(e.Ledger.Entries, e.Start)
 	legend := " per second, in intervals of " + seconds(width) + ". Red bands are faults. " +
 		"A leader's bar spans the entries that were committed in its term."
 	if r.Jobs != nil { // the operations are those of the test's own probe
@@ -176,7 +176,7 @@ func draw(r Run, e *evidence.Evidence) (overview *picture, others []picture) {
 		c.operations(loaded),
 	}}
 	succeeded := slices.DeleteFunc(loaded, func(op history.Op) bool { return op.Outcome != history.OK })
-	for _, kind := range timeline.Kinds(succeeded) {
+	for _, kind := range timeseries.Kinds(succeeded) {
 		others = append(others, picture{
 			"Latency of " + kind,
 			"Successful operations, by the time at which they finished, on a logarithmic scale.",

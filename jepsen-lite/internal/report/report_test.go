@@ -18,7 +18,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/internal/committedlog"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/history"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/timeline"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/timeseries"
 )
 
 // broken returns a synthetic run of one job, in which a task was granted twice.
@@ -53,9 +53,9 @@ func broken() (Run, *evidence.Evidence) {
 		},
 	}
 	r := Run{Workload: "submit", Nemeses: []string{"kill-leader"}, Seed: 42, Again: "go run ./jepsen-lite run --seed 42", Verdicts: []evidence.Verdict{v}}
-	r.Gaps = timeline.Gaps(e.Ops, e.Faults, e.Load)
-	r.Faults, r.Outage = e.Faults, timeline.Outage(e.Ops, nil, e.Faults, e.Load)
-	r.Leaders = timeline.Leaders(entries, []evidence.Sample{{Node: "<n2>", Leader: "<n2>", Term: 3}}, start)
+	r.Gaps = timeseries.Gaps(e.Ops, e.Faults, e.Load)
+	r.Faults, r.Outage = e.Faults, timeseries.Outage(e.Ops, nil, e.Faults, e.Load)
+	r.Leaders = timeseries.Leaders(entries, []evidence.Sample{{Node: "<n2>", Leader: "<n2>", Term: 3}}, start)
 	return r, e
 }
 

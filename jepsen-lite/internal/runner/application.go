@@ -8,16 +8,16 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/internal/canaryclient"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/history"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/observer"
 )
 
 // This file checks invariant L7, which is about what an application experiences.
 
 // lastRoundTimeout is how long the observer may take after the workload has settled. It leaves time
 // to find that a wait hangs, even if its route recovers late.
-const lastRoundTimeout = 3 * observer.HungAfter
+const lastRoundTimeout = 3 * canaryclient.HungAfter
 
 // observation is the running observer of a trial.
 type observation struct {
@@ -80,7 +80,7 @@ func (t *trial) selfExits() (exits []string, processes int) {
 
 // experience is the evidence for L7.
 type experience struct {
-	observer.Findings
+	canaryclient.Findings
 	ops       []history.Op // of the workload
 	exits     []string
 	processes int  // of workers
@@ -91,7 +91,7 @@ type experience struct {
 func (e *experience) verdicts() []evidence.Verdict {
 	waits := evidence.Verdict{
 		ID:     "L7",
-		Rule:   fmt.Sprintf("a wait ends within %v of a fresh call's result on its route", observer.HungAfter),
+		Rule:   fmt.Sprintf("a wait ends within %v of a fresh call's result on its route", canaryclient.HungAfter),
 		Broken: "a call hung",
 		Count:  e.Waits,
 	}

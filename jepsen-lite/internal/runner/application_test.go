@@ -7,8 +7,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/jepsen-lite/internal/canaryclient"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/history"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/observer"
 )
 
 func TestExperience_EachFindingViolatesItsRule(t *testing.T) {
@@ -18,13 +18,13 @@ func TestExperience_EachFindingViolatesItsRule(t *testing.T) {
 		want []string
 	}{
 		{name: "nothing"},
-		{name: "undecided", in: experience{Findings: observer.Findings{Undecided: []string{"x"}}}},
+		{name: "undecided", in: experience{Findings: canaryclient.Findings{Undecided: []string{"x"}}}},
 		{name: "other error", in: experience{ops: []history.Op{{Outcome: history.Fail, Answer: "NO_LEADER"}}}},
-		{name: "hung", in: experience{Findings: observer.Findings{Hung: []string{"x"}}}, want: []string{"a call hung"}},
+		{name: "hung", in: experience{Findings: canaryclient.Findings{Hung: []string{"x"}}}, want: []string{"a call hung"}},
 		{name: "exit", in: experience{exits: []string{"x"}}, want: []string{"a worker exited"}},
 		{
 			name: "observer denied",
-			in:   experience{Findings: observer.Findings{Denied: []string{"x"}}},
+			in:   experience{Findings: canaryclient.Findings{Denied: []string{"x"}}},
 			want: []string{"a call was denied"},
 		},
 		{

@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/internal/faultclient"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/history"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/nemesis"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/timeline"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/timeseries"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 )
 
@@ -41,7 +41,7 @@ const (
 	progressWithin = loadFactor * (3*election + 2*time.Second)
 	// After that, progress must continue for steadyFor, with no gap longer than steadyGap.
 	steadyFor = 20 * time.Second
-	steadyGap = loadFactor * timeline.GapLeast
+	steadyGap = loadFactor * timeseries.GapLeast
 	warmUp    = 3 * time.Second
 )
 
@@ -135,7 +135,7 @@ func progress(ops []history.Op, begin, end, bound time.Duration) []evidence.Verd
 			steady.Count++
 		}
 	}
-	for _, g := range timeline.Gaps(after, nil, end-first) {
+	for _, g := range timeseries.Gaps(after, nil, end-first) {
 		if g.Length() > steadyGap {
 			steady.Violate(fmt.Sprintf("no operation succeeded from %v to %v",
 				(g.Begin + first).Round(time.Millisecond), (g.End + first).Round(time.Millisecond)))
@@ -148,7 +148,7 @@ func progress(ops []history.Op, begin, end, bound time.Duration) []evidence.Verd
 }
 
 // recovered checks that an operation succeeded soon after each healing.
-func recovered(all []timeline.Recovery) evidence.Verdict {
+func recovered(all []timeseries.Recovery) evidence.Verdict {
 	v := evidence.Verdict{
 		ID: "L1",
 		Rule: fmt.Sprintf("after each fault is healed, an operation succeeds within %v (%d x (3 elections of %v + 2 s))",
@@ -204,10 +204,10 @@ func (t *trial) orderAll(ctx context.Context, o faultclient.Order) (slowed int64
 }
 
 // upgradeGap is the longest availability gap allowed during an upgrade.
-const upgradeGap = loadFactor * timeline.GapLeast
+const upgradeGap = loadFactor * timeseries.GapLeast
 
 // steady checks that the cluster stayed available during an upgrade.
-func (t *trial) steady(gaps []timeline.Gap) []evidence.Verdict {
+func (t *trial) steady(gaps []timeseries.Gap) []evidence.Verdict {
 	at := slices.IndexFunc(t.nemeses, func(n nemesis.Nemesis) bool { return n.From != "" })
 	if at < 0 {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/history"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/nemesis"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/timeline"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/timeseries"
 )
 
 // successes returns consecutive successful operations of 100 ms each.
@@ -42,8 +42,8 @@ func TestProgress_AClusterThatStandsStillIsFound(t *testing.T) {
 func TestRecovered_AHealingThatDoesNotHelpIsFound(t *testing.T) {
 	const s = time.Second
 	faults := []evidence.Fault{{Nemesis: "a", Begin: s, End: 2 * s}, {Nemesis: "b", Begin: 4 * s, End: 5 * s}, {Nemesis: "c", Begin: 30 * s, End: 31 * s}}
-	all := timeline.Recoveries(append(successes(0, s), successes(6*s, 12*s)...), faults, 60*s)
-	want := []timeline.Recovery{
+	all := timeseries.Recoveries(append(successes(0, s), successes(6*s, 12*s)...), faults, 60*s)
+	want := []timeseries.Recovery{
 		{Nemesis: "a", Healed: 2 * s, Took: 2 * s}, // the next fault came first
 		{Nemesis: "b", Healed: 5 * s, Took: s + s/10, Done: true},
 		{Nemesis: "c", Healed: 31 * s, Took: 29 * s},

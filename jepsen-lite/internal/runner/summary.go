@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/history"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/report"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/timeline"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/timeseries"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/workload"
 )
 
@@ -68,13 +68,13 @@ type Summary struct {
 	// Invalid lists the reasons why the run is inconclusive, such as a fault without effect.
 	Invalid []string `json:"invalid,omitempty"`
 	// Gaps are the periods under load in which no operation succeeded.
-	Gaps       []timeline.Gap    `json:"gaps,omitempty"`
-	LongestGap time.Duration     `json:"longest_gap"`
-	Leaders    []timeline.Leader `json:"leaders"`
-	// Outage is the longest time without progress, as timeline.Outage defines it.
-	Outage timeline.Gap `json:"outage"`
+	Gaps       []timeseries.Gap    `json:"gaps,omitempty"`
+	LongestGap time.Duration       `json:"longest_gap"`
+	Leaders    []timeseries.Leader `json:"leaders"`
+	// Outage is the longest time without progress, as timeseries.Outage defines it.
+	Outage timeseries.Gap `json:"outage"`
 	// Recoveries holds the time from each healing to the next successful operation.
-	Recoveries []timeline.Recovery   `json:"recoveries,omitempty"`
+	Recoveries []timeseries.Recovery `json:"recoveries,omitempty"`
 	Vitals     []evidence.NodeVitals `json:"vitals"`
 	Mode       string                `json:"mode"`
 	// Lag is the longest scheduling delay of the runner.
@@ -166,7 +166,7 @@ func (t *trial) summarize(took time.Duration) *Summary {
 		Operations: count(t.evidence.Ops), Entries: len(t.evidence.Ledger.Entries), Faults: t.evidence.Faults, Dir: t.Dir,
 		Again: t.again(),
 	}
-	s.Recoveries = timeline.Recoveries(t.evidence.Ops, t.evidence.Faults, t.evidence.Load)
+	s.Recoveries = timeseries.Recoveries(t.evidence.Ops, t.evidence.Faults, t.evidence.Load)
 	if t.Mode == Safety && len(t.nemeses) > 0 {
 		t.evidence.Settled = append(t.evidence.Settled, recovered(s.Recoveries))
 	}
@@ -174,14 +174,14 @@ func (t *trial) summarize(took time.Duration) *Summary {
 	s.Vitals = t.evidence.Vitals
 	s.Lag = t.evidence.Lag
 	s.Verdicts = append(append(t.evidence.Settled, checker.Check(&t.evidence)...), t.work.Check(&t.evidence)...)
-	s.Gaps = timeline.Gaps(t.evidence.Ops, t.evidence.Faults, t.evidence.Load)
+	s.Gaps = timeseries.Gaps(t.evidence.Ops, t.evidence.Faults, t.evidence.Load)
 	s.Verdicts = append(s.Verdicts, t.steady(s.Gaps)...)
 	s.Verdicts = append(s.Verdicts, t.experience.verdicts()...)
 	s.Submissions = t.evidence.Submissions
 	s.Invalid = append(t.validity(), t.experience.Undecided...)
-	s.LongestGap = timeline.Longest(s.Gaps)
-	s.Outage = timeline.Outage(t.evidence.Ops, timeline.Completions(t.evidence.Ledger.Entries, t.evidence.Start), t.evidence.Faults, t.evidence.Load)
-	s.Leaders = timeline.Leaders(t.evidence.Ledger.Entries, t.evidence.Samples, t.evidence.Start)
+	s.LongestGap = timeseries.Longest(s.Gaps)
+	s.Outage = timeseries.Outage(t.evidence.Ops, timeseries.Completions(t.evidence.Ledger.Entries, t.evidence.Start), t.evidence.Faults, t.evidence.Load)
+	s.Leaders = timeseries.Leaders(t.evidence.Ledger.Entries, t.evidence.Samples, t.evidence.Start)
 	return s
 }
 

@@ -84,7 +84,7 @@ func (r *Runner) Run(ctx context.Context, p Plan) (*Result, error) {
 
 func (r *Runner) start() (err error) {
 	if len(r.Command) == 0 {
-		return errors.New("sim: the runner has no command")
+		return errors.New("simulation: the runner has no command")
 	}
 	r.process = exec.Command(r.Command[0], r.Command[1:]...)
 	r.process.Env = append(os.Environ(), Environment...)

@@ -110,8 +110,8 @@ func (w *raftNetwork) join(host int, addr raft.ServerAddress, ghost *atomic.Bool
 const callTimeout = 250 * time.Millisecond
 
 var (
-	errLost   = errors.New("sim: no response")
-	errClosed = errors.New("sim: the transport is closed")
+	errLost   = errors.New("simulation: no response")
+	errClosed = errors.New("simulation: the transport is closed")
 )
 
 // call sends an RPC and waits for the response.

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"net"
 
+	"github.com/fanfold/fanfold/jepsen-lite/internal/canaryclient"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/history"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/observer"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -15,22 +15,22 @@ import (
 // returned function before it stops the nodes.
 func (s *Site) Observe(calls *history.Recorder) (closeAll func() error, err error) {
 	var own *proxy
-	var routes []observer.Route
+	var routes []canaryclient.Route
 	switch {
 	case s.proxy != nil: // the site has no other entrance
-		routes = []observer.Route{s.proxyRoute(s.proxy)}
+		routes = []canaryclient.Route{s.proxyRoute(s.proxy)}
 	case s.cfg.OlderCommand != nil: // see newProxy
-		routes = []observer.Route{s.directRoute()}
+		routes = []canaryclient.Route{s.directRoute()}
 	default:
 		if own, err = s.newProxy(); err != nil {
 			return nil, err
 		}
-		routes = []observer.Route{s.directRoute(), s.proxyRoute(own)}
+		routes = []canaryclient.Route{s.directRoute(), s.proxyRoute(own)}
 		for _, n := range s.Nodes {
 			routes = append(routes, s.relayRoute(n))
 		}
 	}
-	s.Observer, err = observer.New(observer.Config{
+	s.Observer, err = canaryclient.New(canaryclient.Config{
 		Routes:  routes,
 		Control: s.quietClient(s.Addresses(), nil),
 		History: calls,
@@ -48,19 +48,19 @@ func (s *Site) quietClient(addresses []string, dial dialer) sdk.ClientConfig {
 	return s.secrets.client(sdk.ClientConfig{Addresses: addresses, Dialer: dial, Logger: slog.New(slog.DiscardHandler)})
 }
 
-func (s *Site) directRoute() observer.Route {
-	return observer.Route{Name: "directly", Client: s.quietClient(s.Addresses(), s.doors.DialContext)}
+func (s *Site) directRoute() canaryclient.Route {
+	return canaryclient.Route{Name: "directly", Client: s.quietClient(s.Addresses(), s.doors.DialContext)}
 }
 
 // relayRoute reaches only one node, which relays the client's streams unless it leads.
-func (s *Site) relayRoute(n *Node) observer.Route {
-	return observer.Route{Name: "only to node " + n.ID, Client: s.quietClient([]string{n.API}, s.dialOnly(n.API))}
+func (s *Site) relayRoute(n *Node) canaryclient.Route {
+	return canaryclient.Route{Name: "only to node " + n.ID, Client: s.quietClient([]string{n.API}, s.dialOnly(n.API))}
 }
 
-func (s *Site) proxyRoute(p *proxy) observer.Route {
+func (s *Site) proxyRoute(p *proxy) canaryclient.Route {
 	client := s.quietClient([]string{p.Address}, s.dialOnly(p.Address))
 	client.Certificates = "" // the proxy terminates TLS
-	return observer.Route{Name: "through a proxy", Client: client}
+	return canaryclient.Route{Name: "through a proxy", Client: client}
 }
 
 // dialOnly returns a dialer for one address. A client would otherwise move to the leader as soon as

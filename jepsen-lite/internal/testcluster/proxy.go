@@ -15,7 +15,7 @@ type proxy struct {
 
 func (s *Site) newProxy() (*proxy, error) {
 	if s.cfg.OlderCommand != nil {
-		return nil, errors.New("site: a proxy cannot be combined with an older release")
+		return nil, errors.New("testcluster: a proxy cannot be combined with an older release")
 	}
 	dial, err := s.secrets.upstream(s.doors.DialContext)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/child"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/canaryclient"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/faultclient"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/observer"
 	"github.com/fanfold/fanfold/jepsen-lite/netem"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -67,7 +67,7 @@ type Site struct {
 	Formers  []Former // nodes that were in Spares, and have left
 	Damaged  []string // directories of the logs that KeepLog copied
 	// Observer is nil until Observe is called.
-	Observer *observer.Observer
+	Observer *canaryclient.Observer
 	cfg      Config
 	doors    netem.Doors // the clients' routing table
 	direct   *sdk.Client // bypasses the fault-injecting network

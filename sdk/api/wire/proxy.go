@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/internal/timeout"
+	"github.com/fanfold/fanfold/sdk/internal/lagtimeout"
 )
 
 // Headers for clients that may not reach the nodes directly.
@@ -47,7 +47,7 @@ func KeepAlive(do func(*http.Request) (*http.Response, error), r *http.Request, 
 		context.AfterFunc(ctx, func() { _ = r.Body.Close() })
 	}
 	hangUp := func() { cancel(ErrSilent) }
-	stop := timeout.AfterFunc(first, hangUp)
+	stop := lagtimeout.AfterFunc(first, hangUp)
 	res, err := do(r)
 	stop()
 	body := &watchedBody{ctx: ctx, cancel: cancel}
@@ -79,7 +79,7 @@ const maxWatchedRead = 4 << 10
 
 func (b *watchedBody) Read(p []byte) (int, error) {
 	if b.onSilence != nil {
-		stop := timeout.AfterFunc(streamSilence, b.onSilence)
+		stop := lagtimeout.AfterFunc(streamSilence, b.onSilence)
 		defer stop()
 	}
 	if b.chunked {

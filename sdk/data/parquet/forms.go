@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 )
 
 // Each file of a job has its own schema. Most differences do not matter, such as int32 and int64.
@@ -34,8 +34,8 @@ func (r *reader) newFilling(group *node, t reflect.Type) map[string]mapreduce.Fo
 	return f.forms
 }
 
-// Report implements notice.Reporting.
-func (r *reader) Report(to notice.File) {
+// Report implements fieldloss.Reporting.
+func (r *reader) Report(to fieldloss.File) {
 	to.Unread(r.unread)
 	for _, g := range r.gaps {
 		to.Gaps(g.field)

@@ -19,7 +19,7 @@ import (
 	parquetgo "github.com/parquet-go/parquet-go"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/streamexport"
+	"github.com/fanfold/fanfold/sdk/api/exportjob"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/data/parquet"
 )
@@ -111,7 +111,7 @@ func drawnFamilies(t *testing.T) (families []exportFamily, units []sdk.Registrab
 		}}
 	}
 	streamed := func(layout data.Layout) exportForm {
-		w := streamexport.Workflow("drawn-lines."+string(layout), layout, false)
+		w := exportjob.Workflow("drawn-lines."+string(layout), layout, false)
 		units = append(units, w)
 		return exportForm{w.Name(), layout == parquet.Layout, streamedExport(t, w)}
 	}
@@ -157,7 +157,7 @@ func processExport(name string, job *data.Reduction[drawnItem, data.NoKey, drawn
 }
 
 // streamedExport exports as `fanfold mapreduce` does.
-func streamedExport(t *testing.T, w *sdk.Workflow[streamexport.Request, []data.File],
+func streamedExport(t *testing.T, w *sdk.Workflow[exportjob.Request, []data.File],
 ) func(context.Context, *sdk.Client, []drawnItem, string) error {
 	return func(ctx context.Context, c *sdk.Client, in []drawnItem, to string) error {
 		var text []byte
@@ -174,7 +174,7 @@ func streamedExport(t *testing.T, w *sdk.Workflow[streamexport.Request, []data.F
 		if err != nil {
 			return err
 		}
-		return runOrCancel(ctx, c, w, streamexport.Request{Table: table.Stored, Folder: to})
+		return runOrCancel(ctx, c, w, exportjob.Request{Table: table.Stored, Folder: to})
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/streamexport"
+	"github.com/fanfold/fanfold/sdk/api/exportjob"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -417,7 +417,7 @@ func TestRemoveSuccess_WarnsOfAnUnansweredRequest(t *testing.T) {
 		return isRemoval && !failed.Swap(true) && refuse(w, http.StatusGatewayTimeout, "GatewayTimeout")
 	})
 	for _, want := range []bool{true, false} {
-		must(t, streamexport.RemoveSuccess(t.Context(), "s3://bucket/out"))
+		must(t, exportjob.RemoveSuccess(t.Context(), "s3://bucket/out"))
 		if log := takeLog(); strings.Contains(log, marksNotice) != want {
 			t.Errorf("want a warning: %v\n%s", want, log)
 		}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/streamexport"
+	"github.com/fanfold/fanfold/sdk/api/exportjob"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -110,8 +110,8 @@ func TestOutage_ReleasesATaskThatRetainsTheTableOfItsInput(t *testing.T) {
 	cluster.StartWorker(sdk.WorkerConfig{}, lateRows)
 	table, err := runJob(t.Context(), cluster.Client(), lateRows.Workflow, data.List("new"))
 	must(t, err)
-	export := streamexport.Workflow("export", data.AsLines, false)
-	request := streamexport.Request{Table: table.Stored, Folder: "s3://bucket/out"}
+	export := exportjob.Workflow("export", data.AsLines, false)
+	request := exportjob.Request{Table: table.Stored, Folder: "s3://bucket/out"}
 	job, err := export.Submit(t.Context(), cluster.Client(), request)
 	must(t, err)
 	submitted.Store(true)

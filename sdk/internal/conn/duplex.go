@@ -14,7 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
-	"github.com/fanfold/fanfold/sdk/internal/timeout"
+	"github.com/fanfold/fanfold/sdk/internal/lagtimeout"
 )
 
 // Each bidirectional stream has its own HTTP/1.1 connection. Its two directions are then
@@ -63,7 +63,7 @@ func (t *transport) duplex(r *http.Request, by *http.Transport, watched bool) (*
 
 // ping checks that the node of r is alive. Any response counts.
 func (t *transport) ping(ctx context.Context, r *http.Request) error {
-	ctx, cancel := timeout.Context(ctx, pingTimeout)
+	ctx, cancel := lagtimeout.Context(ctx, pingTimeout)
 	defer cancel()
 	base, _, _ := strings.Cut(r.URL.String(), "/"+apiv1connect.FanfoldName+"/")
 	defer t.route.probeLeader(ctx, base, pingProbeAfter, cancel)()

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/internal/timeout"
+	"github.com/fanfold/fanfold/sdk/internal/lagtimeout"
 )
 
 // An upload that fills a slow link delays every other packet, often by seconds. The usual limits for
@@ -25,7 +25,7 @@ type patientKey struct{}
 
 // Patiently returns a context for a request that only this limit ends.
 func Patiently(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
-	return timeout.Context(context.WithValue(ctx, patientKey{}, limit), limit)
+	return lagtimeout.Context(context.WithValue(ctx, patientKey{}, limit), limit)
 }
 
 // WithSendTime returns a context for one request, and a function that returns a time before any of

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
-	"github.com/fanfold/fanfold/sdk/internal/timeout"
+	"github.com/fanfold/fanfold/sdk/internal/lagtimeout"
 )
 
 // Behind a proxy the client assumes the worst: only HTTP/1.1, buffered requests, and that any
@@ -173,7 +173,7 @@ func (r *Router) repeatTimeouts(ctx context.Context, base string, waits bool, si
 		limit += 2 * r.recentDelay() // a new connection needs two round trips
 		began := time.Now()
 		try, cancel := context.WithCancel(ctx)
-		stop := timeout.AfterFunc(wait+limit, cancel)
+		stop := lagtimeout.AfterFunc(wait+limit, cancel)
 		stopWatching := context.AfterFunc(worthwhile, cancel)
 		if allowance >= slowAfter {
 			go r.probeDuring(try, base, size)

@@ -24,7 +24,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
-	"github.com/fanfold/fanfold/sdk/internal/timeout"
+	"github.com/fanfold/fanfold/sdk/internal/lagtimeout"
 )
 
 // Config configures a Router.
@@ -137,7 +137,7 @@ func (r *Router) current() string {
 // which may be able to forward the call.
 func (r *Router) search(caller context.Context) string {
 	defer r.endSearch()
-	ctx, cancel := timeout.Context(caller, askTimeout)
+	ctx, cancel := lagtimeout.Context(caller, askTimeout)
 	defer cancel()
 	answers := make(chan leaderView, len(r.cfg.URLs))
 	for i, base := range r.cfg.URLs {

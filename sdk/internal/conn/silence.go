@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk/api/wire"
-	"github.com/fanfold/fanfold/sdk/internal/timeout"
+	"github.com/fanfold/fanfold/sdk/internal/lagtimeout"
 )
 
 type silenceKey struct{}
@@ -41,7 +41,7 @@ func keepAlive(next func(*http.Request) (*http.Response, error), r *http.Request
 	notify := silenceHandler(r.Context())
 	r = r.Clone(r.Context())
 	r.Header.Set(wire.KeepAliveHeader, "1")
-	stop := timeout.AfterFunc(first, func() {
+	stop := lagtimeout.AfterFunc(first, func() {
 		responded(false)
 		notify()
 	})

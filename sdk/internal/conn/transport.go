@@ -17,7 +17,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
-	"github.com/fanfold/fanfold/sdk/internal/timeout"
+	"github.com/fanfold/fanfold/sdk/internal/lagtimeout"
 )
 
 // transport chooses a kind of connection for each call. Most calls share one HTTP/2 connection per
@@ -62,7 +62,7 @@ func NewHTTPClient(router *Router, cfg HTTPConfig) *http.Client {
 	}
 	// The transport may continue a dial long after the call that started it has ended.
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := timeout.Context(ctx, dialLimit(ctx))
+		ctx, cancel := lagtimeout.Context(ctx, dialLimit(ctx))
 		defer cancel()
 		defer context.AfterFunc(router.life, cancel)()
 		conn, err := open(ctx, network, address)
@@ -103,7 +103,7 @@ func secured(dial dialer, folder *certs.Folder, protocol string) dialer {
 		if err != nil {
 			return nil, err
 		}
-		ctx, cancel := timeout.Context(ctx, dialLimit(ctx))
+		ctx, cancel := lagtimeout.Context(ctx, dialLimit(ctx))
 		defer cancel()
 		return folder.Dialed(ctx, conn, address, protocol)
 	}

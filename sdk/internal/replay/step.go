@@ -14,7 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/dbcommit"
+	"github.com/fanfold/fanfold/sdk/internal/txtracker"
 )
 
 // StepFunc runs a step and encodes its result.
@@ -49,7 +49,7 @@ type RunningStep struct {
 	Pure        bool   // likewise
 	question    []byte // likewise
 
-	Commits dbcommit.Lazy // its transactions in package outbox
+	Commits txtracker.Lazy // its transactions in package outbox
 }
 
 // MaxAttempts returns the limit of the step's own retry policy, or 0 if it has none. s may be nil.

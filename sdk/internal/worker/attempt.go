@@ -9,9 +9,9 @@ import (
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/dbcommit"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
 	"github.com/fanfold/fanfold/sdk/internal/streams"
+	"github.com/fanfold/fanfold/sdk/internal/txtracker"
 )
 
 // fence identifies the lease of one attempt. It is apiv1.Fence in a comparable form.
@@ -61,7 +61,7 @@ type Attempt struct {
 	output atomic.Pointer[streams.Writer] // nil until it appends to a stream
 
 	panicPlace atomic.Pointer[string] // see LocatePanic
-	commits    dbcommit.Lazy          // of package outbox; each step of a function has its own
+	commits    txtracker.Lazy         // of package outbox; each step of a function has its own
 
 	function    atomic.Pointer[functionAttempt] // set once its durable function runs
 	compensated bool                            // that function has recorded a compensation since its dispatch

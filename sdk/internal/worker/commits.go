@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/dbcommit"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
+	"github.com/fanfold/fanfold/sdk/internal/txtracker"
 )
 
 // clusterIdentity names the cluster that has opened a session.
@@ -19,24 +19,24 @@ type clusterIdentity struct {
 
 // Committer describes the task or step that is about to run a database transaction. The error is
 // permanent if ctx has no idempotency key of its own. It may contact the cluster.
-func (a *Attempt) Committer(ctx context.Context) (dbcommit.Task, error) {
+func (a *Attempt) Committer(ctx context.Context) (txtracker.Task, error) {
 	state := &a.commits
 	if a.function.Load() != nil {
 		step, own := replay.StepOf(ctx)
 		if !own {
-			return dbcommit.Task{}, a.Worker().Errors.Permanent(fmt.Errorf(
+			return txtracker.Task{}, a.Worker().Errors.Permanent(fmt.Errorf(
 				"%w: in a durable function, call it inside durable.Step, with that step's context", sdkerr.ErrInvalid))
 		}
 		state = &step.Commits
 	}
 	id, err := a.identity(ctx)
 	if err != nil {
-		return dbcommit.Task{}, err
+		return txtracker.Task{}, err
 	}
 	if id.cluster == "" { // each use of an sdktest.Context stands for a new attempt
-		state = new(dbcommit.Lazy)
+		state = new(txtracker.Lazy)
 	}
-	return dbcommit.Task{Key: a.KeyIn(ctx), Cluster: id.cluster, Namespace: id.namespace, Attempt: state.Get()}, nil
+	return txtracker.Task{Key: a.KeyIn(ctx), Cluster: id.cluster, Namespace: id.namespace, Attempt: state.Get()}, nil
 }
 
 // identity asks the cluster for its ID once per session, because a worker may outlive a restore.

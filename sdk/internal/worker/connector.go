@@ -11,8 +11,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
+	"github.com/fanfold/fanfold/sdk/internal/lagtimeout"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
-	"github.com/fanfold/fanfold/sdk/internal/timeout"
 )
 
 // The leader takes a closed stream for a dead process. So a worker that suspects its stream, or
@@ -196,7 +196,7 @@ func (c *connector) greet(l *workLink) (*apiv1.WorkResponse, error) {
 		}
 		answered <- answer{first, err}
 	}()
-	stopTimer := timeout.AfterFunc(conn.TryTimeout, l.suspect)
+	stopTimer := lagtimeout.AfterFunc(conn.TryTimeout, l.suspect)
 	defer stopTimer()
 	until, stop := c.client.Router().UntilBetter(context.WithoutCancel(l.ctx), l.base, l.polling)
 	defer stop()

@@ -7,8 +7,8 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
-	"github.com/fanfold/fanfold/sdk/internal/dbcommit"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
+	"github.com/fanfold/fanfold/sdk/internal/txtracker"
 )
 
 // outcome builds the attempt's report, or returns nil if none is needed.
@@ -66,7 +66,7 @@ func (a *Attempt) outcome(result []byte, err error) *apiv1.Report {
 	f.Timeout = f.Timeout || errors.Is(context.Cause(a.ctx), context.DeadlineExceeded)
 	a.commits.Peek().Mark(f)
 	if function != nil {
-		dbcommit.KeepMark(f)
+		txtracker.KeepMark(f)
 		function.failureOf(f)
 	}
 	r.Outcome = &apiv1.Report_Failure{Failure: f}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/internal/lagtimeout"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
-	"github.com/fanfold/fanfold/sdk/internal/timeout"
 )
 
 // Go cannot stop a handler, and the process may live on after Run. Releasing such a task would
@@ -241,7 +241,7 @@ func (d *shutdown) leave() {
 	d.leaving = true
 	s.sender.wakeUp()
 	s.mu.Unlock()
-	stop := timeout.AfterFunc(leaveTime, s.end)
+	stop := lagtimeout.AfterFunc(leaveTime, s.end)
 	defer stop()
 	<-d.disconnected // the leader closes the stream
 	d.warnOfUndelivered()

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/jobtree"
-	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
+	"github.com/fanfold/fanfold/cluster/internal/jobdetail"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -16,7 +16,7 @@ import (
 type shape func(i int) (task string, after []int)
 
 func treeOf(steps int, of shape, state string) *jobtree.Tree {
-	trace := &jobtrace.Trace{Job: &apiv1.JobStatus{Id: "j", CreatedMs: 1}, Steps: make([]jobtrace.Step, steps)}
+	trace := &jobdetail.Trace{Job: &apiv1.JobStatus{Id: "j", CreatedMs: 1}, Steps: make([]jobdetail.Step, steps)}
 	for i := range steps {
 		task, after := of(i)
 		s := &apiv1.StepStatus{Name: fmt.Sprint("s", i), Kind: "task", Task: task, State: state}
@@ -26,7 +26,7 @@ func treeOf(steps int, of shape, state string) *jobtree.Tree {
 			}
 		}
 		if state == "SUCCESS" {
-			trace.Steps[i] = jobtrace.Step{BeganMS: int64(1 + i*70_000), EndedMS: int64(1 + (i+1)*70_000)}
+			trace.Steps[i] = jobdetail.Step{BeganMS: int64(1 + i*70_000), EndedMS: int64(1 + (i+1)*70_000)}
 		}
 		trace.Job.Steps = append(trace.Job.Steps, s)
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
+	"github.com/fanfold/fanfold/cluster/internal/jobdetail"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -38,7 +38,7 @@ type Node struct {
 	Job    *apiv1.JobStatus    // the job that the node is part of; nil for the root
 	Step   *apiv1.StepStatus   // nil if the node is not a step
 	Entry  *apiv1.JournalEntry // nil if the node is not an entry
-	Trace  jobtrace.Step
+	Trace  jobdetail.Step
 	After  []*Node // the siblings that it depends on
 
 	Child   *apiv1.JobStatus           // the job that the node stands for; nil if there is none, or it was not read
@@ -48,7 +48,7 @@ type Node struct {
 	Inner        []*Node
 	Open         bool
 	Compensation bool // it stands for the compensation of Job
-	InputChanged bool // see jobtrace.Trace; of Child
+	InputChanged bool // see jobdetail.Trace; of Child
 
 	Times
 	Critical bool
@@ -60,7 +60,7 @@ type Node struct {
 
 // Source reads the jobs of the page's namespace.
 type Source interface {
-	Job(id string) (*jobtrace.Trace, error)
+	Job(id string) (*jobdetail.Trace, error)
 	// Journal returns the page of a function's journal that has the given entry, or the last page
 	// for 0.
 	Journal(id, step string, entry uint64) (*apiv1.ListJournalResponse, error)
@@ -68,12 +68,12 @@ type Source interface {
 
 // Load builds the tree of the job root. Jobs that cannot be read, such as purged ones, are left
 // out.
-func Load(root *jobtrace.Trace, at Location, source Source, nowMS int64) *Tree {
+func Load(root *jobdetail.Trace, at Location, source Source, nowMS int64) *Tree {
 	at.Job = root.Job.GetId()
 	t := &Tree{At: at, NowMS: nowMS}
 	t.Root = &Node{tree: t, jobID: at.Job, Open: true}
 	l := loader{
-		tree: t, source: source, traces: map[string]*jobtrace.Trace{}, placed: map[string]bool{at.Job: true},
+		tree: t, source: source, traces: map[string]*jobdetail.Trace{}, placed: map[string]bool{at.Job: true},
 		onPath: map[string]string{}, entryOnPath: map[string]uint64{},
 	}
 	l.findSelection()
@@ -112,7 +112,7 @@ type loader struct {
 	tree     *Tree
 	source   Source
 	journals int
-	traces   map[string]*jobtrace.Trace
+	traces   map[string]*jobdetail.Trace
 	steps    int
 	placed   map[string]bool // the jobs that are in the tree
 	queues   [queueHidden + 1][]*Node
@@ -125,7 +125,7 @@ type loader struct {
 
 func (l *loader) exhausted() bool { return len(l.traces)+l.journals >= maxJobs || l.steps >= maxSteps }
 
-func (l *loader) trace(id string) *jobtrace.Trace {
+func (l *loader) trace(id string) *jobdetail.Trace {
 	trace, known := l.traces[id]
 	if known {
 		return trace
@@ -179,7 +179,7 @@ func (l *loader) load(n *Node, queue int) {
 }
 
 // fill gives n the steps and the compensation of the job that it stands for.
-func (l *loader) fill(n *Node, trace *jobtrace.Trace) {
+func (l *loader) fill(n *Node, trace *jobdetail.Trace) {
 	j := trace.Job
 	n.Child, n.InputChanged = j, trace.InputChanged
 	byName := make(map[string]*Node, len(trace.Steps))

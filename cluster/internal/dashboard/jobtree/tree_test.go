@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
+	"github.com/fanfold/fanfold/cluster/internal/jobdetail"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -22,25 +22,25 @@ const (
 
 // cluster holds jobs by ID, and counts the reads.
 type cluster struct {
-	jobs    map[string]*jobtrace.Trace
+	jobs    map[string]*jobdetail.Trace
 	journal []*apiv1.JournalEntry // of every function
 	reads   int
 }
 
-type job struct{ *jobtrace.Trace }
+type job struct{ *jobdetail.Trace }
 
 func (c *cluster) job(id, state string, createdMS, finishedMS int64) job {
 	if c.jobs == nil {
-		c.jobs = map[string]*jobtrace.Trace{}
+		c.jobs = map[string]*jobdetail.Trace{}
 	}
-	c.jobs[id] = &jobtrace.Trace{Job: &apiv1.JobStatus{Id: id, Workflow: id, State: state, CreatedMs: createdMS, FinishedMs: finishedMS}}
+	c.jobs[id] = &jobdetail.Trace{Job: &apiv1.JobStatus{Id: id, Workflow: id, State: state, CreatedMs: createdMS, FinishedMs: finishedMS}}
 	return job{c.jobs[id]}
 }
 
 // step adds a step. A task that has begun gets one attempt.
-func (j job) step(name, kind, state string, began, ended int64, after ...string) *jobtrace.Step {
+func (j job) step(name, kind, state string, began, ended int64, after ...string) *jobdetail.Step {
 	j.Job.Steps = append(j.Job.Steps, &apiv1.StepStatus{Name: name, Kind: kind, Task: name, State: state, After: after})
-	j.Steps = append(j.Steps, jobtrace.Step{BeganMS: began, EndedMS: ended})
+	j.Steps = append(j.Steps, jobdetail.Step{BeganMS: began, EndedMS: ended})
 	s := &j.Steps[len(j.Steps)-1]
 	if kind == "task" && began != 0 {
 		s.Attempts = []*apiv1.Attempt{{Number: 1, State: strings.NewReplacer("DEAD", "ERROR", "UNDONE", "SUCCESS").Replace(state), BeganMs: began, EndedMs: ended}}
@@ -66,7 +66,7 @@ func (c *cluster) open(t *testing.T, address string) *Tree {
 	return Load(c.jobs[at.Job], at, c, now)
 }
 
-func (c *cluster) Job(id string) (*jobtrace.Trace, error) {
+func (c *cluster) Job(id string) (*jobdetail.Trace, error) {
 	if c.reads++; c.jobs[id] == nil {
 		return nil, errors.New("purged")
 	}

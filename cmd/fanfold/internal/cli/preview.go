@@ -95,7 +95,7 @@ func (p *Preview) SetEffects(found *statusview.Preview) {
 	}
 }
 
-// PreviewCall adapts a client for package glance.
+// PreviewCall adapts a client for package statusview.
 func PreviewCall(ctx context.Context, client *apiclient.Client) statusview.PreviewCall {
 	return bind(ctx, client, apiv1connect.FanfoldClient.PreviewBulk)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/backupstore"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/nodeproc"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/proctuning"
 )
 
 // followCluster runs a continuous backup until ctx is done.
@@ -19,7 +19,7 @@ import (
 func followCluster(
 	ctx context.Context, a *cli.App, to *backupstore.Repository, from backupstore.Source, f backupFlags,
 ) error {
-	nodeproc.SurviveHangups(func(message string) { to.Note("%s", message) })
+	proctuning.SurviveHangups(func(message string) { to.Note("%s", message) })
 	follow := func(ctx context.Context) error {
 		return (&backupstore.Follower{Repository: to, From: from, Every: f.every, Keep: f.keep}).Run(ctx)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/nodeproc"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/proctuning"
 )
 
 // Finding is the result of one check of `fanfold doctor`.
@@ -100,7 +100,7 @@ func checkMachine(data string) []Finding {
 		}
 		all = append(all, f)
 	}
-	if files, known := nodeproc.OpenFilesLimit(); known {
+	if files, known := proctuning.OpenFilesLimit(); known {
 		f := Finding{"open files", Pass, fmt.Sprintf("limit is %d per process", files), ""}
 		if files < minOpenFiles {
 			f.Result, f.Next = Warn, fmt.Sprintf("raise the limit to at least %d: LimitNOFILE= in systemd, or ulimit -n", minOpenFiles)

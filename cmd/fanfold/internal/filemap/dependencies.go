@@ -8,7 +8,7 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 )
 
 // A result depends on what the command names whatever the input, which runner.shared tracks, and on
@@ -110,8 +110,8 @@ func (r *runner) observe(in *input, w *resume.Watch, printed bool, result *recor
 		switch use := w.Use(name); {
 		case use == 0:
 			written = append(written, name)
-		case w.Start[name] == "", use == shell.Redirect: // the input names a file to create
-		case result.Read[name] == "", use&shell.Redirect != 0, !printed && !w.Pinned(name):
+		case w.Start[name] == "", use == shellanalysis.Redirect: // the input names a file to create
+		case result.Read[name] == "", use&shellanalysis.Redirect != 0, !printed && !w.Pinned(name):
 			result.InPlace = true // a command without output was run for its effect on the input
 		default:
 			result.Edited = true

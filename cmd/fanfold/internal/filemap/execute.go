@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exectask"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -49,7 +49,7 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 	args, err := t.fill(b)
 	var prepared []string
 	if err == nil {
-		prepared, err = shell.Prepare("", args)
+		prepared, err = shellanalysis.Prepare("", args)
 	}
 	if err != nil {
 		end.Code = notStarted

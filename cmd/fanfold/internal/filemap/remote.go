@@ -20,7 +20,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -42,7 +42,7 @@ type remoteExecutor struct {
 	read     map[*input]*resume.Watch // the versions that the job's commands run with
 	outdated map[*input]bool          // the job has an older version of these files
 	received map[string]bool          // reports that were processed, but not deleted
-	warned   []string                 // see shell.WarningKey
+	warned   []string                 // see shellanalysis.WarningKey
 	cancel   context.CancelFunc
 	working  sync.WaitGroup
 }
@@ -274,7 +274,7 @@ func (e *remoteExecutor) collect(ctx context.Context, id string) error {
 
 func (e *remoteExecutor) warnOnce(warnings []string) {
 	for _, warning := range warnings {
-		if key := shell.WarningKey(warning); !slices.Contains(e.warned, key) {
+		if key := shellanalysis.WarningKey(warning); !slices.Contains(e.warned, key) {
 			e.warned = append(e.warned, key)
 			e.runner.display.Note(warning)
 		}

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -41,7 +41,7 @@ func serve(ctx context.Context, p parcel) (done, error) {
 	if err != nil {
 		return done{}, err
 	}
-	warnings, err := shell.CheckVariables(sdk.Info(ctx).Worker, o.Variables, o.Env, o.Lenient)
+	warnings, err := shellanalysis.CheckVariables(sdk.Info(ctx).Worker, o.Variables, o.Env, o.Lenient)
 	if err != nil {
 		return done{}, sdk.Permanent(err)
 	}

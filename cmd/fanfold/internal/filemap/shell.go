@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 )
 
 // site is the syntactic context of a placeholder in a shell script. It decides how a value must be
@@ -108,7 +108,7 @@ func siteAfter(script string) site {
 	s.wordStart = len(f.word) == 0
 	s.opaque = s.opaque || f.arithmetic
 	s.afterName = f.quote != '\'' && variableAtEnd.MatchString(script)
-	if (shell.IsScript(f.words) && !(s.wordStart && f.quote == 0)) || (f.quote != 0 && slices.ContainsFunc(f.words, reparses)) {
+	if (shellanalysis.IsScript(f.words) && !(s.wordStart && f.quote == 0)) || (f.quote != 0 && slices.ContainsFunc(f.words, reparses)) {
 		inner := siteAfter(string(f.word))
 		s.inner, s.wordStart = &inner, inner.wordStart
 	}

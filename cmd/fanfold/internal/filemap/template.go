@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 )
 
 // template is a command with placeholders: those of GNU parallel, {in} and {out}.
@@ -47,7 +47,7 @@ var placeholderSyntax = regexp.MustCompile(`\{(?:(in|out|#|%)|(-?[1-9][0-9]*)?(|
 // newTemplate parses a command. A single argument that contains whitespace is a shell line. A
 // command without a placeholder for the input gets the input as its last argument.
 func newTemplate(args []string, columns int) template {
-	t := parseTemplate(args, len(args) == 1 && shell.IsLine(args[0]), columns)
+	t := parseTemplate(args, len(args) == 1 && shellanalysis.IsLine(args[0]), columns)
 	switch {
 	case t.has(placeholder.isInput):
 		return t
@@ -61,7 +61,7 @@ func parseTemplate(args []string, line bool, columns int) template {
 	t := template{args: args, shell: line, columns: columns}
 	for i, arg := range args {
 		// In `sh -c {}` the input is meant to be the script.
-		script := line || (shell.IsScript(args[:i]) && placeholderSyntax.FindString(arg) != arg)
+		script := line || (shellanalysis.IsScript(args[:i]) && placeholderSyntax.FindString(arg) != arg)
 		t.parsed = append(t.parsed, parseArgument(arg, script, columns))
 	}
 	return t

@@ -17,7 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 )
 
 // Snapshot holds the versions of what a command depends on, by name. A name is the path of a file
@@ -67,7 +67,7 @@ func (s Snapshot) Complete() bool {
 // if the command cannot have written it: a script, or an operand of programs that only read. If a
 // pinned file changes, other than data that only grows, the run must fail.
 type Watch struct {
-	Names           shell.Names
+	Names           shellanalysis.Names
 	versions        *Versions
 	commands        [][]string
 	declared        []string
@@ -159,10 +159,10 @@ func (w *Watch) ignored(path string) (ok bool) {
 }
 
 // analyze merges the names of the commands. Globs make the result depend on the present files.
-func (w *Watch) analyze() shell.Names {
-	all := shell.Names{Paths: map[string]shell.Use{}, ReadOnly: true}
+func (w *Watch) analyze() shellanalysis.Names {
+	all := shellanalysis.Names{Paths: map[string]shellanalysis.Use{}, ReadOnly: true}
 	for _, args := range w.commands {
-		names := shell.Analyze(args)
+		names := shellanalysis.Analyze(args)
 		for path, use := range names.Paths {
 			all.Paths[path] |= use
 		}
@@ -171,7 +171,7 @@ func (w *Watch) analyze() shell.Names {
 		all.ReadOnly = all.ReadOnly && names.ReadOnly
 	}
 	for _, path := range w.inputs {
-		all.Paths[path] = cmp.Or(all.Paths[path], shell.Operand)
+		all.Paths[path] = cmp.Or(all.Paths[path], shellanalysis.Operand)
 	}
 	return all
 }
@@ -180,7 +180,7 @@ func (w *Watch) analyze() shell.Names {
 func (w *Watch) Now() Snapshot { return w.snapshot(w.analyze(), map[string]pin{}) }
 
 // snapshot returns the versions of names, and adds the pinned files to a map.
-func (w *Watch) snapshot(names shell.Names, pinned map[string]pin) Snapshot {
+func (w *Watch) snapshot(names shellanalysis.Names, pinned map[string]pin) Snapshot {
 	s := Snapshot{}
 	add := func(path, version string) {
 		if version != "" {
@@ -189,24 +189,24 @@ func (w *Watch) snapshot(names shell.Names, pinned map[string]pin) Snapshot {
 	}
 	for path, use := range names.Paths {
 		input := slices.Contains(w.inputs, path)
-		if !input && (use&shell.Redirect != 0 || use == shell.Tested || (w.parent != nil && w.parent.Names.Paths[path] != 0)) {
+		if !input && (use&shellanalysis.Redirect != 0 || use == shellanalysis.Tested || (w.parent != nil && w.parent.Names.Paths[path] != 0)) {
 			continue
 		}
 		// Any word may be a program, as after xargs or timeout.
-		if w.parent == nil && !strings.ContainsRune(path, filepath.Separator) && use&(shell.Program|shell.Operand) != 0 {
+		if w.parent == nil && !strings.ContainsRune(path, filepath.Separator) && use&(shellanalysis.Program|shellanalysis.Operand) != 0 {
 			if program, err := exec.LookPath(path); err == nil {
 				add(program, w.versions.Of(program))
 			}
 		}
 		info, err := os.Stat(path)
-		if err != nil || (info.IsDir() && !input && (use&(shell.Operand|shell.Module) == 0 || w.ignored(path) || w.surrounds(path))) {
+		if err != nil || (info.IsDir() && !input && (use&(shellanalysis.Operand|shellanalysis.Module) == 0 || w.ignored(path) || w.surrounds(path))) {
 			continue
 		}
 		add(path, w.versions.of(path, info))
 		switch {
-		case use == shell.Module, use.Code() && info.Mode().IsRegular():
+		case use == shellanalysis.Module, use.Code() && info.Mode().IsRegular():
 			pinned[name(path)] = pin{path: path}
-		case info.Mode().IsRegular() && use&shell.Redirect == 0 && (names.ReadOnly || (input && w.onlyReadsInputs)):
+		case info.Mode().IsRegular() && use&shellanalysis.Redirect == 0 && (names.ReadOnly || (input && w.onlyReadsInputs)):
 			pinned[name(path)] = pin{path, true, info.Size()}
 		}
 	}
@@ -274,7 +274,7 @@ func (w *Watch) Pinned(name string) bool { return w.pinned[name].path != "" }
 func (w *Watch) IsInput(name string) bool { return w.Use(name) != 0 }
 
 // Use returns how the command mentions the input with the given name.
-func (w *Watch) Use(input string) shell.Use {
+func (w *Watch) Use(input string) shellanalysis.Use {
 	if i := slices.IndexFunc(w.inputs, func(path string) bool { return name(path) == input }); i >= 0 {
 		return w.Names.Paths[w.inputs[i]]
 	}

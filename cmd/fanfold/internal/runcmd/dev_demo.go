@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/demo"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/sample"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/sampleshop"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/docs/examples/invertedindex"
 	"github.com/fanfold/fanfold/docs/examples/wordcount"
@@ -149,7 +149,7 @@ func startSample(ctx context.Context, a *cli.App, f devFlags, addresses []string
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if err := sample.Run(ctx, addresses); err != nil {
+		if err := sampleshop.Run(ctx, addresses); err != nil {
 			fmt.Fprintf(a.Err, "the sample workload has stopped: %v\n", err)
 		}
 	}()

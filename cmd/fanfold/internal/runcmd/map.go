@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/filemap"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -92,7 +92,7 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 			if err != nil {
 				return err
 			}
-			if c.Env, err = shell.Export(env); err != nil {
+			if c.Env, err = shellanalysis.Export(env); err != nil {
 				return exit.With(exit.Usage, "", err)
 			}
 			c.In, c.Out, c.Err = a.In, a.Out, a.Err

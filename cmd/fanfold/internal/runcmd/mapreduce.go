@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/filemap"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/streaming"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 )
@@ -182,6 +182,6 @@ func parseMapReduceOptions(cmd *cobra.Command, c *streaming.Config, separator, t
 			return fmt.Errorf("--compress requires --output; pipe standard output to %s instead", c.Compress)
 		}
 	}
-	c.Spec.Env, err = shell.Export(env)
+	c.Spec.Env, err = shellanalysis.Export(env)
 	return err
 }

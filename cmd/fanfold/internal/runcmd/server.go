@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/nodeproc"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/proctuning"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
@@ -84,16 +84,16 @@ func serverCmd(a *cli.App) *cobra.Command {
 				return err
 			}
 			warnIfRenamed(logger, config.NodeID, hosts)
-			nodeproc.SurviveHangups(func(message string) { logger.Info(message) })
+			proctuning.SurviveHangups(func(message string) { logger.Info(message) })
 			if config.People, err = signIn.config(); err != nil {
 				return err
 			}
 			logRules(logger, config.People)
 			config.Logger, config.Token = logger, os.Getenv(cli.TokenVariable)
-			if config.MemoryBytes, err = nodeproc.MemoryLimit(memory); err != nil {
+			if config.MemoryBytes, err = proctuning.MemoryLimit(memory); err != nil {
 				return err
 			}
-			nodeproc.TuneMemory(config.MemoryBytes, logger)
+			proctuning.TuneMemory(config.MemoryBytes, logger)
 			config.Ballast = !withParent // the clusters of dev, the demo and benchmarks are temporary
 			ctx := cmd.Context()
 			if withParent {
@@ -181,7 +181,7 @@ func groupServerFlags(cmd *cobra.Command) {
 // runNode runs a node in this process until ctx ends. opened, if not nil, is called once the node
 // has bound its addresses and opened its data directory.
 func runNode(ctx context.Context, config cluster.Config, opened func()) error {
-	config.OpenFiles, _ = nodeproc.OpenFilesLimit()
+	config.OpenFiles, _ = proctuning.OpenFilesLimit()
 	node, err := cluster.Open(config)
 	if err != nil {
 		return cli.NodeError(err)
@@ -191,6 +191,6 @@ func runNode(ctx context.Context, config cluster.Config, opened func()) error {
 	}
 	running, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go nodeproc.Supervise(running, func() { node.Status() })
+	go proctuning.Supervise(running, func() { node.Status() })
 	return cli.NodeError(errors.Join(node.Run(ctx), node.Close()))
 }

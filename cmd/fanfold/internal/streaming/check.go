@@ -13,7 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -36,7 +36,7 @@ func (c *Config) check(ctx context.Context) error {
 		return nil
 	}
 	for _, command := range c.Spec.commands() {
-		if _, err := exec.LookPath(command); err != nil && !shell.IsLine(command) {
+		if _, err := exec.LookPath(command); err != nil && !shellanalysis.IsLine(command) {
 			hint := "give the command's path, or add it to PATH"
 			if isFile(command) {
 				hint = "make the script executable and name it with its directory, as in ./script, or give its interpreter"

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exectask"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -52,8 +52,8 @@ func (r *runner) filter(s *Spec, role, command string) data.Filter {
 	if command == "" {
 		return nil
 	}
-	if shell.IsLine(command) {
-		command = shell.Instrument(command)
+	if shellanalysis.IsLine(command) {
+		command = shellanalysis.Instrument(command)
 	}
 	return func(ctx context.Context, in io.Reader, out io.Writer) error {
 		r.running.Add(1)
@@ -66,7 +66,7 @@ func (r *runner) filter(s *Spec, role, command string) data.Filter {
 			ctx, stop = limited.start(ctx, s.Timeout)
 			defer stop()
 		}
-		err := r.run(ctx, shell.Args(command), slices.Concat(s.Env, environment(ctx, s, role)), in, &plainText{to: out})
+		err := r.run(ctx, shellanalysis.Args(command), slices.Concat(s.Env, environment(ctx, s, role)), in, &plainText{to: out})
 		if r.ended != nil {
 			err = cmp.Or(r.ended(), err)
 		}
@@ -86,7 +86,7 @@ func (r *runner) run(task context.Context, args, env []string, in io.Reader, out
 			return err
 		}
 	}
-	if args, err = shell.Prepare(dir, args); err != nil {
+	if args, err = shellanalysis.Prepare(dir, args); err != nil {
 		return sdk.Permanent(err)
 	}
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
@@ -178,7 +178,7 @@ func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr 
 	enlarge(ends[2])
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = ends[0], ends[3], ends[5]
 	if runtime.GOOS != "windows" {
-		cmd.ExtraFiles = append(make([]*os.File, shell.ReportFD-3), ends[5])
+		cmd.ExtraFiles = append(make([]*os.File, shellanalysis.ReportFD-3), ends[5])
 	}
 	outputs := [2]*outputPipe{{pipe: ends[2]}, {pipe: ends[4]}}
 	var copying sync.WaitGroup
@@ -256,7 +256,7 @@ func (d *stderrReader) read(ctx context.Context, stderr io.Reader) {
 		report := line[max(0, strings.LastIndex(line, reportLine)):] // it may follow a progress bar
 		if name, n, ok := parseCounter(report); ok && (report == line || strings.HasSuffix(line, "\r"+report)) {
 			data.Count(ctx, name, n)
-		} else if program, code, ok := shell.FailedStage(report); ok {
+		} else if program, code, ok := shellanalysis.FailedStage(report); ok {
 			warning := fmt.Sprintf("warning: %s exited with %d within a pipeline, so output may be missing", program, code)
 			sdk.Log(ctx).Warn(warning)
 			if d.warn != nil {

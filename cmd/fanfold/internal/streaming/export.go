@@ -13,8 +13,8 @@ import (
 	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/exportjob"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
-	"github.com/fanfold/fanfold/sdk/api/streamexport"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -43,10 +43,10 @@ var layouts = map[string]data.Layout{"": data.AsLines, "gzip": data.AsLines + ".
 
 func exportName(layout data.Layout) string { return workflowName + "." + string(layout) }
 
-func newExport(queue string, layout data.Layout, copySlow bool) *sdk.Workflow[streamexport.Request, []data.File] {
+func newExport(queue string, layout data.Layout, copySlow bool) *sdk.Workflow[exportjob.Request, []data.File] {
 	// An export runs none of the user's commands, so --attempts does not apply.
 	retry := sdk.Retry(sdk.RetryPolicy{MaxAttempts: 3, First: time.Second, CrashLimit: 10})
-	return streamexport.Workflow(exportName(layout), layout, copySlow, sdk.Queue(queue), retry)
+	return exportjob.Workflow(exportName(layout), layout, copySlow, sdk.Queue(queue), retry)
 }
 
 // notExported is the reason why the workers have not written the output, if this process may write
@@ -121,11 +121,11 @@ func (s *session) yieldToLater(ctx context.Context, destination data.Store, own 
 const maxProbes = 1000
 
 func listProbes(ctx context.Context, destination data.Store) (probes []string, _ error) {
-	for entry, err := range destination.List(ctx, streamexport.ProbePrefix) {
+	for entry, err := range destination.List(ctx, exportjob.ProbePrefix) {
 		if err != nil || len(probes) == maxProbes {
 			return probes, err
 		}
-		if streamexport.IsProbe(entry) {
+		if exportjob.IsProbe(entry) {
 			probes = append(probes, entry.Name)
 		}
 	}
@@ -145,11 +145,11 @@ func (s *session) export(
 	if err := s.state.save(s.checkpoint); err != nil {
 		return "", err
 	}
-	probe = streamexport.ProbeName(id)
+	probe = exportjob.ProbeName(id)
 	if err := upload(ctx, destination, probe, strings.NewReader("")); err != nil {
 		return probe, err
 	}
-	request := streamexport.Request{Table: result.Stored, Folder: s.Output, Probe: probe, Earlier: earlier}
+	request := exportjob.Request{Table: result.Stored, Folder: s.Output, Probe: probe, Earlier: earlier}
 	files, err := s.runExport(ctx, id, request, result.Counters.BytesWritten)
 	switch {
 	case err == nil:
@@ -162,7 +162,7 @@ func (s *session) export(
 
 // runExport submits an export of the given size and waits for it. It stops the job before it returns.
 func (s *session) runExport(
-	ctx context.Context, id string, request streamexport.Request, size int64,
+	ctx context.Context, id string, request exportjob.Request, size int64,
 ) (_ []data.File, err error) {
 	defer func() {
 		stopErr := s.stopExport(ctx, id)
@@ -322,7 +322,7 @@ func (s *session) stopExport(ctx context.Context, id string) error {
 	}
 	if state != sdk.Success && ctx.Err() == nil { // while attempts run, other exports must wait
 		if destination, err := data.Open(s.Output); err == nil {
-			_ = destination.Remove(cleaning, streamexport.ClaimName(id)) // readers skip it if it remains
+			_ = destination.Remove(cleaning, exportjob.ClaimName(id)) // readers skip it if it remains
 		}
 	}
 	// The command reports the failure. Left in the dead-letter queue, it would call for a retry that

@@ -20,7 +20,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/streamexport"
+	"github.com/fanfold/fanfold/sdk/api/exportjob"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -315,7 +315,7 @@ func TestExport_WaitsForAnotherOneWithinALimit(t *testing.T) {
 				return nil
 			}
 			r.startWorker(false)
-			request := streamexport.Request{Table: data.Stored{Store: "split://work"}, Folder: testOutput}
+			request := exportjob.Request{Table: data.Stored{Store: "split://work"}, Folder: testOutput}
 			_, err := newExport(testQueue, data.AsLines, false).Submit(r.Context(), r.cluster.Client(), request)
 			r.must(err)
 			<-holding
@@ -381,8 +381,8 @@ func TestExport_IsLeftToTheSubmitterByBusyWorkers(t *testing.T) {
 func TestExport_OfAKilledCommandReplacesNoLaterOutput(t *testing.T) {
 	for old, reason := range map[bool]string{true: errNoExporter.Error(), false: ""} {
 		onRig(t, func(r *rig) {
-			request := streamexport.Request{Table: data.Stored{Store: "split://work"}, Folder: testOutput}
-			request.Probe = streamexport.ProbeName(sdk.NewJobID())
+			request := exportjob.Request{Table: data.Stored{Store: "split://work"}, Folder: testOutput}
+			request.Probe = exportjob.ProbeName(sdk.NewJobID())
 			r.must(upload(r.Context(), splitStore{r, "out"}, request.Probe, strings.NewReader("")))
 			delayed := newExport("later", data.AsLines, false)
 			abandoned, err := delayed.Submit(r.Context(), r.cluster.Client(), request)
@@ -400,8 +400,8 @@ func TestExport_OfAKilledCommandReplacesNoLaterOutput(t *testing.T) {
 
 func TestExport_SubmitterYieldsToALaterExport(t *testing.T) {
 	onRig(t, func(r *rig) {
-		request := streamexport.Request{Table: data.Stored{Store: "split://work"}, Folder: testOutput}
-		request.Probe = streamexport.ProbeName(sdk.NewJobID())
+		request := exportjob.Request{Table: data.Stored{Store: "split://work"}, Folder: testOutput}
+		request.Probe = exportjob.ProbeName(sdk.NewJobID())
 		r.onCreate = func(_ context.Context, name string) error {
 			if !strings.HasPrefix(name, "out/") {
 				return nil

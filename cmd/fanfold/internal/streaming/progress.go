@@ -10,7 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -101,7 +101,7 @@ func (s *session) showRemoteErrors(ctx context.Context, since time.Time) {
 func (s *session) warnOnce(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if key := shell.WarningKey(text); len(s.warnings) < maxRemoteLines && !slices.Contains(s.warnings, key) {
+	if key := shellanalysis.WarningKey(text); len(s.warnings) < maxRemoteLines && !slices.Contains(s.warnings, key) {
 		s.warnings = append(s.warnings, key)
 		s.display.Note(text)
 	}

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -43,7 +43,7 @@ func Commands(queue string) (tasks []sdk.Registrable, wait func()) {
 		if err := json.Unmarshal([]byte(cmp.Or(headers[extendedSpecHeader], headers[specHeader])), &spec); err != nil {
 			return data.Pipeline{}, sdk.Permanent(errors.New("the job contains no commands: submit it with `fanfold mapreduce --remote`"))
 		}
-		warnings, err := shell.CheckVariables(sdk.Info(ctx).Worker, spec.Variables, spec.Env, spec.Lenient)
+		warnings, err := shellanalysis.CheckVariables(sdk.Info(ctx).Worker, spec.Variables, spec.Env, spec.Lenient)
 		if err != nil {
 			return data.Pipeline{}, sdk.Permanent(err)
 		}

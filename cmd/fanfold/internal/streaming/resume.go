@@ -12,8 +12,8 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/exportjob"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
-	"github.com/fanfold/fanfold/sdk/api/streamexport"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -65,7 +65,7 @@ func (s *session) resume(ctx context.Context) (bool, error) {
 		if err := s.stopExport(ctx, earlier.Export); err != nil {
 			return false, err
 		}
-		s.removeProbe(ctx, streamexport.ProbeName(earlier.Export))
+		s.removeProbe(ctx, exportjob.ProbeName(earlier.Export))
 		if err := s.removeMarker(ctx); err != nil {
 			return false, err
 		}

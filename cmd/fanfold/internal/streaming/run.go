@@ -20,8 +20,8 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/exportjob"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
-	"github.com/fanfold/fanfold/sdk/api/streamexport"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -140,7 +140,7 @@ func (s *session) removeMarker(ctx context.Context) error {
 	if _, err := os.Stat(s.Output); s.Output == "" || (err != nil && !strings.Contains(s.Output, "://")) {
 		return nil
 	}
-	return streamexport.RemoveSuccess(ctx, s.Output)
+	return exportjob.RemoveSuccess(ctx, s.Output)
 }
 
 func (s *session) run(ctx context.Context) error {

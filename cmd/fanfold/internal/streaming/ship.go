@@ -17,7 +17,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -94,13 +94,13 @@ func (c *Config) selectFiles(w *resume.Watch) (_ shipment, err error) {
 		info, err := os.Stat(path)
 		declared := slices.ContainsFunc(c.Files, func(file string) bool { return filepath.Clean(file) == path })
 		switch {
-		case err != nil, use&shell.Redirect != 0, filepath.IsAbs(path), !utf8.ValidString(path), files[filepath.ToSlash(path)] != "":
+		case err != nil, use&shellanalysis.Redirect != 0, filepath.IsAbs(path), !utf8.ValidString(path), files[filepath.ToSlash(path)] != "":
 			continue
 		case !filepath.IsLocal(path) && ((!declared && !use.Code()) || levelsUp(path) > maxDepth):
 			continue
-		case !info.Mode().IsRegular() && !(info.IsDir() && (declared || use&shell.Module != 0)):
+		case !info.Mode().IsRegular() && !(info.IsDir() && (declared || use&shellanalysis.Module != 0)):
 			continue
-		case use == shell.Program && !strings.ContainsRune(path, filepath.Separator) && info.Mode()&0o111 == 0:
+		case use == shellanalysis.Program && !strings.ContainsRune(path, filepath.Separator) && info.Mode()&0o111 == 0:
 			continue // a data file that happens to have the name of a program
 		case use.Code() || declared:
 		case named+info.Size() <= maxNamedBytes:

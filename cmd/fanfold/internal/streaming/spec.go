@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -89,7 +89,7 @@ func (s *Spec) commands() []string {
 func argsOf(commands ...string) (all [][]string) {
 	for _, command := range commands {
 		if command != "" && !isBuiltin(command) {
-			all = append(all, shell.Args(command))
+			all = append(all, shellanalysis.Args(command))
 		}
 	}
 	return all

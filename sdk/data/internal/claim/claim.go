@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -135,7 +135,7 @@ func (c Claim) read(ctx context.Context) (own entry, others []entry, _ error) {
 		case e.Owner.ID == c.Owner.ID:
 			own = e
 		case denied[i]:
-			notice.In(ctx).At("output").Add("another export may have mixed its files with these: "+
+			fieldloss.In(ctx).At("output").Add("another export may have mixed its files with these: "+
 				"to take turns, workers need permission to read "+filePrefix+"* in the destination; "+
 				"delete those files if no export is running", 0)
 		default:

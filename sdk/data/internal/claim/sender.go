@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -75,7 +75,7 @@ func (s *Sender) Announce(ctx context.Context) error {
 	copying.Wait()
 	s.begun = s.begun || err == nil || ctx.Err() != nil
 	if errors.Is(err, fs.ErrPermission) { // a policy for release 0.7 may list the names of that release
-		notice.In(ctx).At("output").Add("if this export is interrupted, the next one may not know: "+
+		fieldloss.In(ctx).At("output").Add("if this export is interrupted, the next one may not know: "+
 			"allow writing and deleting "+intentPrefix+"* in the destination", 0)
 	} else if err != nil {
 		return err

@@ -8,8 +8,8 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
@@ -21,7 +21,7 @@ type Adapter = func(*spill.Cursor)
 // type, and keys from one kind of number to another, which keeps their order.
 //
 //go:noinline
-func AdapterOf(keys, values *Codec, stored RowTypes, notices notice.Boundary) Adapter {
+func AdapterOf(keys, values *Codec, stored RowTypes, notices fieldloss.Boundary) Adapter {
 	return func(c *spill.Cursor) {
 		f := &c.Part
 		if f.Format == spill.NewestFormat && f.Keys == "" && f.Values == "" {
@@ -45,7 +45,7 @@ type conversion struct {
 	schema     string // of the stored type, if that is composite
 	form       string // otherwise its name, if that is known
 	to         *Codec
-	notices    notice.Boundary
+	notices    fieldloss.Boundary
 }
 
 // rewrite appends another encoding of a stored key or value. It is nil if none is needed.

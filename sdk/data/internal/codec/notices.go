@@ -4,15 +4,15 @@ import (
 	"reflect"
 	"unsafe"
 
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 )
 
 // Checked returns a codec that reports what the values that it encodes lose.
-func (c *Codec) Checked(notices notice.Boundary) *Codec {
+func (c *Codec) Checked(notices fieldloss.Boundary) *Codec {
 	if c.composite == nil {
 		return c
 	}
-	check := notices.Values(c.Type, notice.Stored)
+	check := notices.Values(c.Type, fieldloss.Stored)
 	if check == nil {
 		return c
 	}
@@ -28,14 +28,14 @@ func (c *Codec) Checked(notices notice.Boundary) *Codec {
 }
 
 // NoticeOrder reports keys whose marshalers may sort them otherwise than their values.
-func (c *Codec) NoticeOrder(notices notice.Boundary) {
+func (c *Codec) NoticeOrder(notices fieldloss.Boundary) {
 	if c.composite != nil {
 		notices.CheckOrder(c.composite.Marshalers())
 	}
 }
 
 // NoticeMatching reports keys whose marshalers may write equal values differently.
-func (c *Codec) NoticeMatching(notices notice.Boundary) {
+func (c *Codec) NoticeMatching(notices fieldloss.Boundary) {
 	if c.composite != nil {
 		notices.CheckMatching(c.composite.Marshalers())
 	}

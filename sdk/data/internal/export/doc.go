@@ -30,7 +30,7 @@
 //     the destination.
 //   - An intent is a hidden file in a bucket, which an attempt keeps while it changes files. One
 //     that remains shows that a request may still arrive (late.go).
-//   - A notice is a warning that a job reports to its user; see package notice.
+//   - A notice is a warning that a job reports to its user; see package fieldloss.
 //
 // # Example
 //

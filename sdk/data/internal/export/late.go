@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -100,7 +100,7 @@ func (d Destination) closeSender(ctx context.Context) {
 // noticeOwn is for an intent of this export that the next export will not find.
 func noticeOwn(ctx context.Context, intent claim.Intent) {
 	const text = "a request got no answer, and may still arrive: do not export other rows here before %s"
-	notice.In(ctx).At("output").Add(fmt.Sprintf(text, safeTime(intent)), 0)
+	fieldloss.In(ctx).At("output").Add(fmt.Sprintf(text, safeTime(intent)), 0)
 }
 
 // copiedIntents returns the intents in the history, if the export can read that.
@@ -113,7 +113,7 @@ func (d Destination) copiedIntents(ctx context.Context) []claim.Intent {
 	defer cancel()
 	intents, err := history.Intents(optional)
 	if err != nil && !errors.Is(err, fs.ErrPermission) && ctx.Err() == nil {
-		notice.In(ctx).At("output").Add("exports/ in the data store could not be read, "+
+		fieldloss.In(ctx).At("output").Add("exports/ in the data store could not be read, "+
 			"so a late request of an earlier export would go unnoticed", 0)
 	}
 	return intents
@@ -204,7 +204,7 @@ func (d Destination) withdrawUploads(ctx context.Context, scope claim.Scope, thr
 	// The export continues, because a policy for release 0.7 need not allow those requests.
 	isRecent := func(intent claim.Intent) bool { return !intent.IsExpired() }
 	if cmp.Or(listErr, abortErr) != nil && ctx.Err() == nil && slices.ContainsFunc(threats, isRecent) {
-		notice.In(ctx).At("output").Add("the uploads of interrupted tasks could not be aborted: "+
+		fieldloss.In(ctx).At("output").Add("the uploads of interrupted tasks could not be aborted: "+
 			"check that the policy allows s3:ListBucketMultipartUploads and s3:AbortMultipartUpload", 0)
 	}
 	return context.Cause(ctx)
@@ -235,14 +235,14 @@ func (d Destination) noticeThreats(ctx context.Context, threats []claim.Intent) 
 	}
 	const text = "%s was writing here at %s, and a late request of it may still change these files: " +
 		"export again after %s, or to a new destination"
-	notice.In(ctx).At("output").Add(fmt.Sprintf(text, sender, formatTime(last.Written), safeTime(last)), 0)
+	fieldloss.In(ctx).At("output").Add(fmt.Sprintf(text, sender, formatTime(last.Written), safeTime(last)), 0)
 }
 
 // noticeMarks is for an intent of this export that has Marks.
 func noticeMarks(ctx context.Context, intent claim.Intent) {
 	const text = "a late request of this export may remove _SUCCESS or place a marker until %s: " +
 		"if readers then find the output incomplete, export again"
-	notice.In(ctx).At("output").Add(fmt.Sprintf(text, safeTime(intent)), 0)
+	fieldloss.In(ctx).At("output").Add(fmt.Sprintf(text, safeTime(intent)), 0)
 }
 
 // safeTime returns the expiry of an intent, rounded up to a minute.

@@ -10,7 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -40,7 +40,7 @@ func (d Destination) verify(ctx context.Context, found Contents, f WrittenFile) 
 	}
 	same, err := hasContent(ctx, bucket, f.Name, f.Receipt)
 	if errors.Is(err, fs.ErrPermission) { // the exports of release 0.7 needed no permission to read
-		notice.In(ctx).At("output").Add("the ETag of a part file has changed, so another upload may have replaced it: "+
+		fieldloss.In(ctx).At("output").Add("the ETag of a part file has changed, so another upload may have replaced it: "+
 			"run the export again, with permission to read its destination", 0)
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -80,6 +80,6 @@ func (d Destination) CheckRetry(ctx context.Context, h claim.History, job *apiv1
 	default:
 		return claim.Outdated("which has written to " + dir + " since the job was created")
 	}
-	notice.In(ctx).At("output").Add("the retry may have replaced a later export, because "+cause+": check "+dir, 0)
+	fieldloss.In(ctx).At("output").Add("the retry may have replaced a later export, because "+cause+": check "+dir, 0)
 	return nil
 }

@@ -13,8 +13,8 @@ import (
 
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -172,10 +172,10 @@ func (d Destination) NoticeForeign(ctx context.Context, c Contents) {
 	if c.nested != "" {
 		const text = "%s is also the destination of another export, which can mix its files with these: " +
 			"stop that one, and delete its _SUCCESS"
-		notice.In(ctx).At("output").Add(fmt.Sprintf(text, store.PathIn(d.Folder, c.nested)), 0)
+		fieldloss.In(ctx).At("output").Add(fmt.Sprintf(text, store.PathIn(d.Folder, c.nested)), 0)
 	}
 	if len(c.foreign) > 0 {
 		const text = "other data files stay in a replaced directory, such as %s: delete them if they have the same rows"
-		notice.In(ctx).At("output").Add(fmt.Sprintf(text, store.PathIn(d.Folder, c.foreign[0])), 0)
+		fieldloss.In(ctx).At("output").Add(fmt.Sprintf(text, store.PathIn(d.Folder, c.foreign[0])), 0)
 	}
 }

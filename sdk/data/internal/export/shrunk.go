@@ -8,7 +8,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -65,6 +65,6 @@ func (d Destination) NoticeShrunk(ctx context.Context, before Sizes, files []Wri
 	if len(shrunk) > 0 {
 		const text = "directories have lost over half of their data, such as %s: " +
 			"if late rows have replaced them, export them again with ReplacedRows"
-		notice.In(ctx).At("output").Add(fmt.Sprintf(text, store.PathIn(d.Folder, shrunk[0])), 0)
+		fieldloss.In(ctx).At("output").Add(fmt.Sprintf(text, store.PathIn(d.Folder, shrunk[0])), 0)
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -83,7 +83,7 @@ func (d Destination) noticeMarker(ctx context.Context, marker, consequence strin
 	}
 	const text = "%s an export of %s to %s is running or has failed"
 	dir, _ := path.Split(marker)
-	notice.In(ctx).At("output").Add(fmt.Sprintf(text, consequence, layout, store.PathIn(d.Folder, dir)), 0)
+	fieldloss.In(ctx).At("output").Add(fmt.Sprintf(text, consequence, layout, store.PathIn(d.Folder, dir)), 0)
 	return true, nil
 }
 

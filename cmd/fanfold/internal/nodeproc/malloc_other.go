@@ -1,7 +1,0 @@
-//go:build !linux || !cgo
-
-package nodeproc
-
-const hasCHeap = false
-
-func shrinkCHeap() {}

@@ -1,8 +1,0 @@
-//go:build !linux
-
-package nodeproc
-
-// Reexec does nothing on this system.
-func Reexec() {}
-
-func requestHugePages() {}

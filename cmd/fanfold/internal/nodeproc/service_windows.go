@@ -1,4 +1,0 @@
-package nodeproc
-
-// SurviveHangups does nothing, because Windows has neither SIGHUP nor SIGPIPE.
-func SurviveHangups(func(message string)) {}

@@ -1,0 +1,7 @@
+//go:build !linux || !cgo
+
+package proctuning
+
+const hasCHeap = false
+
+func shrinkCHeap() {}

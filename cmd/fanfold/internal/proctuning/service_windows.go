@@ -1,0 +1,4 @@
+package proctuning
+
+// SurviveHangups does nothing, because Windows has neither SIGHUP nor SIGPIPE.
+func SurviveHangups(func(message string)) {}

@@ -1,3 +1,0 @@
-// Package proxies tests Fanfold behind real proxies, in network namespaces in which
-// clients cannot reach the nodes. It has only tests. They skip without root, nginx and haproxy.
-package proxies

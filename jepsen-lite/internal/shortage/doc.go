@@ -1,5 +1,0 @@
-// Package shortage tests three real nodes that run out of disk space, file
-// descriptors or memory at the same moment. It has only tests, which need Linux and root:
-//
-//	go test -tags full ./jepsen-lite/internal/shortage -v -fanfold $PWD/fanfold
-package shortage
