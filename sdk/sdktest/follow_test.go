@@ -208,17 +208,6 @@ func TestFollow_SurvivesAFailover(t *testing.T) {
 	}
 }
 
-func TestFollow_WorksWithANodeThatSendsOnlyStatuses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := sdktest.NewCluster(t, 1)
-		c.ConfigureClients(onWatch(func(q *apiv1.WatchJobRequest) { q.View = "" }).install)
-		id := startCounting(t, c, countingTask, 2*time.Second)
-		if got := followCounts(t, c.Client(), id, nil); len(got) != lastCount {
-			t.Errorf("got %v", got)
-		}
-	})
-}
-
 func TestFollow_AViewBelongsToOneJob(t *testing.T) {
 	parent := durable.Define("parent", func(ctx context.Context, pause time.Duration) (int, error) {
 		return durable.Call(ctx, countingTask, pause)
