@@ -139,7 +139,8 @@ type Config struct {
 	// StallTimeout stops the process when a single disk write takes that long; 10 s.
 	StallTimeout time.Duration
 	// StateCheckInterval is the pause between two comparisons of the replicas' state hashes while
-	// this node leads; 1 minute, at least 1 second. Negative disables them, as does Reliable by default.
+	// this node leads; 1 minute, at least 1 second. Negative disables them, as does Reliable by
+	// default.
 	StateCheckInterval time.Duration
 
 	// WebhookAllow lists non-public networks to which webhooks may be delivered. By default,

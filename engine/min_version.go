@@ -19,7 +19,8 @@ import (
 // before it runs its commands, and downtime counts. So even the entry that finishes the upgrade
 // would first time out jobs under the old version's rules. A suspended engine therefore proposes no
 // tick after its first entry, ends no leases, and stamps each entry with the times of the previous
-// one. The price is that audit events of that period show the time at which the old release stopped.
+// one. The price is that audit events of that period show the time at which the old release
+// stopped.
 const MinVersion = 11
 
 // codeNoLeader is the API's code for a cluster that is unavailable for now. Every SDK retries it,

@@ -10,10 +10,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// The work of noisy namespaces goes into the log in throttled entries, which package noisyneighbor calls
-// pieces: small entries of their own between those of the other namespaces (docs/namespaces.md). A
-// share of each entry is not enough, because a command in a full entry waits for all of that entry
-// and for the one before.
+// The work of noisy namespaces goes into the log in throttled entries, which package noisyneighbor
+// calls pieces: small entries of their own between those of the other namespaces
+// (docs/namespaces.md). A share of each entry is not enough, because a command in a full entry
+// waits for all of that entry and for the one before.
 
 const (
 	// maxThrottleDelay is the wait after which throttled work is sped up. It must stay below the 5
@@ -42,7 +42,8 @@ func newTurns(cfg Config) noisyneighbor.Turns {
 	return noisyneighbor.NewBalancedTurns()
 }
 
-// unitsOf returns the work, in the units of package noisyneighbor, of commands with the given encoded size.
+// unitsOf returns the work, in the units of package noisyneighbor, of commands with the given
+// encoded size.
 func unitsOf(cmds []*fsmpb.Command, bytes int) int {
 	units := len(cmds) + bytes/noisyneighbor.UnitBytes
 	for _, c := range cmds {

@@ -35,8 +35,8 @@ type timerKind struct {
 	fire  func(t *txn.Tx, ref record.TaskRef)
 }
 
-// timerKinds lists all kinds of timers. record.TimerKind says what ref means for each. A timer of a kind
-// that has no row does nothing.
+// timerKinds lists all kinds of timers. record.TimerKind says what ref means for each. A timer of a
+// kind that has no row does nothing.
 var timerKinds = [math.MaxUint8 + 1]timerKind{
 	// Tasks and steps.
 	record.TimerBackoff:        {"retry timer", txn.OwnerStep, lease.FireRetry},

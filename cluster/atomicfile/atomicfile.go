@@ -1,5 +1,5 @@
-// Package atomicfile (server internals) writes the small files and directories of nodes and tools so
-// that they survive a power failure.
+// Package atomicfile (server internals) writes the small files and directories of nodes and tools
+// so that they survive a power failure.
 package atomicfile
 
 import (

@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// The files of tools, such as keys and settings, differ from a node's: no lock keeps a second writer
-// away, and they may be on any file system.
+// The files of tools, such as keys and settings, differ from a node's: no lock keeps a second
+// writer away, and they may be on any file system.
 
 // syncFile is a variable so that tests can observe it and make it fail.
 var syncFile = (*os.File).Sync
@@ -43,8 +43,8 @@ func Rename(from, to string) error {
 	return trySyncDir(filepath.Dir(to))
 }
 
-// trySyncDir syncs a directory where that is possible. Windows and some network file systems cannot,
-// which must not make them unusable.
+// trySyncDir syncs a directory where that is possible. Windows and some network file systems
+// cannot, which must not make them unusable.
 func trySyncDir(path string) error {
 	if runtime.GOOS == "windows" {
 		return nil

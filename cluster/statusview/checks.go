@@ -32,8 +32,8 @@ func NodeChecks(s *apiv1.ClusterStatusResponse) []Check {
 	return slices.Concat(secondCluster(s), stateHashes(s), nodeDisk(s), nodeSync(s), streams(s))
 }
 
-// ClusterChecks checks the cluster as one node sees it. It skips the members in foreign, which belong to
-// another cluster.
+// ClusterChecks checks the cluster as one node sees it. It skips the members in foreign, which
+// belong to another cluster.
 func ClusterChecks(s *apiv1.ClusterStatusResponse, foreign []string) []Check {
 	return slices.Concat(intake(s), members(s, foreign), protection(s), incidents(s), sharedLimits(s), expiry(s))
 }

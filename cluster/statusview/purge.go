@@ -35,8 +35,8 @@ func (l Lister) PreviewBatch(namespace, batch string) (*Preview, error) {
 	}
 }
 
-// PreviewPurge is like PreviewBatch, for the purge of a queue. It applies the rules of fsm/internal/queues
-// to the listed jobs.
+// PreviewPurge is like PreviewBatch, for the purge of a queue. It applies the rules of
+// fsm/internal/queues to the listed jobs.
 func (l Lister) PreviewPurge(namespace, queue string) (*Preview, error) {
 	var ids []string
 	var counts Preview                        // also from a node that cannot preview

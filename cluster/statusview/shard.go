@@ -8,8 +8,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// ShardName formats a task's position in its step: the index of a map item, or the level and index of
-// a fold's node, whose shard number packs both and means nothing to a reader.
+// ShardName formats a task's position in its step: the index of a map item, or the level and index
+// of a fold's node, whose shard number packs both and means nothing to a reader.
 func ShardName(shard uint64) string {
 	if node := dag.NodeOf(shard); node.Level > 0 {
 		return fmt.Sprintf("level %d, node %d", node.Level, node.Index)

@@ -1,5 +1,5 @@
-// Package statusview (server internals) computes the summaries of API responses that the command line
-// and the dashboard both show: display states, rates, previews, health checks, and which tasks
+// Package statusview (server internals) computes the summaries of API responses that the command
+// line and the dashboard both show: display states, rates, previews, health checks, and which tasks
 // lack a worker.
 package statusview
 

@@ -19,8 +19,8 @@ func InputKeyOfBytes(doc []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// InputKeyOfValue returns the key of a document's canonical form, or "" if doc is not valid JSON. Keys are
-// stored, so the canonical form must never change.
+// InputKeyOfValue returns the key of a document's canonical form, or "" if doc is not valid JSON.
+// Keys are stored, so the canonical form must never change.
 func InputKeyOfValue(doc []byte) string {
 	text, err := canonical(doc)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// SuggestField returns a "did you mean" suffix for an unknown-field error of dag.Decode, or "" if it has
-// no suggestion.
+// SuggestField returns a "did you mean" suffix for an unknown-field error of dag.Decode, or "" if
+// it has no suggestion.
 func SuggestField(err error) string {
 	var rejected interface{ UnknownField() string }
 	if !errors.As(err, &rejected) || rejected.UnknownField() == "" {

@@ -13,7 +13,8 @@ import (
 // series are the names of metrics in a text.
 var series = regexp.MustCompile(`\bfanfold_[a-z_]+`)
 
-// TestDeploy_RulesAndDashboardNameWhatIsServed: cluster/internal/metrics holds the page to what is served.
+// TestDeploy_RulesAndDashboardNameWhatIsServed: cluster/internal/metrics holds the page to what is
+// served.
 func TestDeploy_RulesAndDashboardNameWhatIsServed(t *testing.T) {
 	page := series.FindAllString(read(t, "metrics.md"), -1)
 	for _, file := range []string{"deploy/fanfold-alerts.yml", "deploy/fanfold-alerts_test.yml", "deploy/fanfold-dashboard.json"} {

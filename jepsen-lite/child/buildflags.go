@@ -11,8 +11,8 @@ import (
 // gets the same flags finds the binary's dependencies in the build cache, instead of compiling them
 // again.
 
-// BuildTags returns the running binary's build tags, separated by commas. The chaos tag changes what a
-// binary does, so it is included only if chaos is set.
+// BuildTags returns the running binary's build tags, separated by commas. The chaos tag changes
+// what a binary does, so it is included only if chaos is set.
 func BuildTags(chaos bool) string {
 	tags := slices.DeleteFunc(strings.Split(buildSetting("-tags"), ","), func(tag string) bool { return tag == "" || tag == "chaos" })
 	if chaos {
@@ -31,8 +31,8 @@ func BuildFlags(tags string) []string {
 	return flags
 }
 
-// BuildEnv returns the environment of this process, with GOFLAGS set to the running binary's build flags
-// and the extra ones.
+// BuildEnv returns the environment of this process, with GOFLAGS set to the running binary's build
+// flags and the extra ones.
 func BuildEnv(extra ...string) []string {
 	flags := slices.Concat([]string{"-buildvcs=false"}, BuildFlags(BuildTags(false)), extra)
 	if buildSetting("-race") == "true" {

@@ -73,6 +73,6 @@
 // After each wait, a function joins the back of its queue. So that a backlog does not leave every
 // job half done, give its queues [sdk.OrderStartedFirst].
 //
-// Test a function with sdktest.Run and go test -v, which shows warnings about unsafe forms. The guide
-// is docs/guides/functions.md.
+// Test a function with sdktest.Run and go test -v, which shows warnings about unsafe forms. The
+// guide is docs/guides/functions.md.
 package durable

@@ -61,9 +61,9 @@ type Config struct {
 	NewMetrics func(survey func() (*problems.Survey, error)) http.Handler
 	// History is the node's metrics history. Default: an empty one.
 	History *metrichistory.Store
-	// Changes returns the applied entries after an index, encoded as backup.Change, or backup.ErrLogCut.
-	// BackedUp receives the index up to which a backup has stored them. Continuous backup needs
-	// both.
+	// Changes returns the applied entries after an index, encoded as backup.Change, or
+	// backup.ErrLogCut. BackedUp receives the index up to which a backup has stored them. Continuous
+	// backup needs both.
 	Changes  func(after uint64) ([]byte, error)
 	BackedUp func(index uint64)
 	// Restorable receives a backup's word, at the cluster's time askedMS, that it can restore the

@@ -1,7 +1,7 @@
 // Package bulk selects the jobs of bulk operations. The leader scans its state for them and proposes
 // them in batches (Run), and the state machine applies the action and keeps the progress; see
-// fsm/internal/deadletter/bulk.go. A dry run (Preview) is the same scan without the proposals, and also looks at
-// the relatives of the jobs (effects.go).
+// fsm/internal/deadletter/bulk.go. A dry run (Preview) is the same scan without the proposals, and
+// also looks at the relatives of the jobs (effects.go).
 package bulk
 
 import (

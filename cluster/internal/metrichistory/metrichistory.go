@@ -1,6 +1,6 @@
-// Package metrichistory keeps the throughput, failures, backlog, and wait and run times of the cluster
-// and of each namespace, queue and task for 30 days, and how the jobs of each workflow ended. It also
-// keeps when each error was first seen, and lost workers for a day.
+// Package metrichistory keeps the throughput, failures, backlog, and wait and run times of the
+// cluster and of each namespace, queue and task for 30 days, and how the jobs of each workflow
+// ended. It also keeps when each error was first seen, and lost workers for a day.
 //
 // It is not replicated. Every node applies every log entry, and samples carry the log's time, so
 // all nodes record the same counts and a failover leaves no gap. A node that catches up from a

@@ -1,5 +1,5 @@
-// Package resourcelimit divides a node's file descriptors and memory among their users, and enforces
-// the shares of the API's callers.
+// Package resourcelimit divides a node's file descriptors and memory among their users, and
+// enforces the shares of the API's callers.
 //
 // All replicas have the same clients, so whatever exhausts one leader exhausts the next. A node
 // therefore keeps back what its stores and Raft need, and rejects the callers that do not fit.

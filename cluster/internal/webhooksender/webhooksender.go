@@ -1,5 +1,6 @@
-// Package webhooksender sends outgoing webhooks. The state machine records which deliveries are due; the
-// leader runs this package for one term to send them and to report each result through the engine.
+// Package webhooksender sends outgoing webhooks. The state machine records which deliveries are
+// due; the leader runs this package for one term to send them and to report each result through the
+// engine.
 //
 // Delivery is at least once: the next leader repeats any attempt whose result was not committed.
 package webhooksender

@@ -1,8 +1,8 @@
 // Package audit keeps the audit log: who changed what, when, and from where.
 //
 // Note stores an event in the same log entry as the change that it describes, so neither
-// exists without the other. View.AuditEvents lists the events. Each event has a timer that expires it
-// after 400 days, and the oldest is deleted early once there are more than 100,000.
+// exists without the other. View.AuditEvents lists the events. Each event has a timer that expires
+// it after 400 days, and the oldest is deleted early once there are more than 100,000.
 package audit
 
 import (

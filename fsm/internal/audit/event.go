@@ -139,9 +139,9 @@ func (f *Filter) matches(d *Event) bool {
 		d.AtMS >= f.SinceMS && (f.UntilMS == 0 || d.AtMS < f.UntilMS)
 }
 
-// AuditEvents returns up to limit events that match f, newest first, starting after the given position
-// (zero for the first page). Pass the returned position to get the following page; it is zero on
-// the last one.
+// AuditEvents returns up to limit events that match f, newest first, starting after the given
+// position (zero for the first page). Pass the returned position to get the following page; it is
+// zero on the last one.
 func (v View) AuditEvents(f Filter, after Place, limit int) (all []*Event, next Place, err error) {
 	defer record.Catch(&err)
 	high := []byte{record.TagAuditEvent + 1}

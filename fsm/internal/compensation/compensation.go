@@ -45,7 +45,8 @@ func For(c *kernel.Checker) Checker { return Checker{c} }
 // job.
 const pollMS = 250
 
-// The purpose of a TimerCompensation timer, kept in the Shard of its reference. The numbers are stored.
+// The purpose of a TimerCompensation timer, kept in the Shard of its reference. The numbers are
+// stored.
 const (
 	timerStart    = 0 // a compensation job checks whether it can start
 	timerChildren = 1 // a step that compensates child jobs continues

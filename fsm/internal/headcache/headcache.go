@@ -1,5 +1,5 @@
-// Package headcache keeps the head of a stored, ordered key range in memory, so that queues and timers
-// can be consumed quickly in bounded memory.
+// Package headcache keeps the head of a stored, ordered key range in memory, so that queues and
+// timers can be consumed quickly in bounded memory.
 //
 // A Window only mirrors the store: its owner writes and deletes the keys, and reports each change
 // with Push or Remove. The package imports no other package of the kernel.

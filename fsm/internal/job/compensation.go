@@ -11,8 +11,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 )
 
-// A job's effects are compensated by a separate job, which package compensation creates. The kernel keeps
-// only what it needs to run the steps again: whether they were compensated, and how often.
+// A job's effects are compensated by a separate job, which package compensation creates. The kernel
+// keeps only what it needs to run the steps again: whether they were compensated, and how often.
 
 // CompensationState is the progress of a job's compensation. The numbers are on disk: append only.
 type CompensationState uint8

@@ -69,8 +69,8 @@
 // replays the function up to the call, and writes in order to wait for it. That write retries the
 // same child job.
 //
-// A function registers a compensation by appending an entry for it. Package compensation reads those
-// entries when the job fails or is canceled.
+// A function registers a compensation by appending an entry for it. Package compensation reads
+// those entries when the job fails or is canceled.
 //
 // # Rules for changes
 //

@@ -19,9 +19,9 @@ import (
 // Suppose that a function has started three payouts, and only the second has failed. A repair must
 // give that call its corrected input, which only the function's code can compute. Cutting the journal
 // there would pay the third again. So the failed entry becomes a gap, and workers see the journal only
-// up to it. A worker therefore records the call again, as any released worker would. The cluster puts
-// that record into the gap, ignores the records of the kept entries, and has the function replayed
-// with the longer journal. The price is one replay for each write that fills gaps.
+// up to it. A worker therefore records the call again, as any released worker would. The cluster
+// puts that record into the gap, ignores the records of the kept entries, and has the function
+// replayed with the longer journal. The price is one replay for each write that fills gaps.
 //
 // A call keeps its child job, which is repaired in the same way as its caller.
 

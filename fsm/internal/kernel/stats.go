@@ -10,8 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// QueueStats holds the statistics of one task queue. They come from this replica's memory, so polling
-// them does not read the store. (The jobs that wait for a unique key are a unique.Line.)
+// QueueStats holds the statistics of one task queue. They come from this replica's memory, so
+// polling them does not read the store. (The jobs that wait for a unique key are a unique.Line.)
 type QueueStats struct {
 	Namespace, Name  string
 	Waiting, Running uint64 // tasks, including the waiting items of maps
@@ -84,8 +84,8 @@ func (m *Machine) ThrottleOf(r nodestats.Route, partition string) dispatch.Throt
 	return m.Dispatcher.ThrottleOf(r, partition)
 }
 
-// ApplyStatus reports the entry and the timer that Apply is processing, to diagnose an Apply that is
-// stuck. It is safe for concurrent use.
+// ApplyStatus reports the entry and the timer that Apply is processing, to diagnose an Apply that
+// is stuck. It is safe for concurrent use.
 func (m *Machine) ApplyStatus() txn.ApplyStatus {
 	at := m.Progress.Status()
 	at.Writing = at.Writing || m.Store.WriterWaits()

@@ -27,7 +27,8 @@ func ExitCode(err error) int { return store.ExitCode(err) }
 // ErrSnapshot is returned for a snapshot that is damaged, truncated or of another version.
 var ErrSnapshot = store.ErrSnapshot
 
-// SnapshotMeta is snapshot metadata: a position in the Raft log, and the configuration in force there.
+// SnapshotMeta is snapshot metadata: a position in the Raft log, and the configuration in force
+// there.
 type SnapshotMeta = store.SnapshotMeta
 
 // Enter commits the pending changes and begins a read without a View. The caller must end it with

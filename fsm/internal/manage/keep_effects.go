@@ -9,7 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
-// keepEffects marks a job that is about to be canceled without compensation; see package compensation.
+// keepEffects marks a job that is about to be canceled without compensation; see package
+// compensation.
 //
 // Refusals: CONFLICT (the job is part of another, or a compensation has begun).
 func keepEffects(t *txn.Tx, j *job.Job) *refusal.Refusal {

@@ -16,8 +16,8 @@ import (
 // change. Its messages are not stored.
 
 // PlanInputChangeV10 decides what a retry of j with an input does, or returns nil if that input equals
-// the job's. It changes nothing. uncompensated is the job's uncertaineffect.List. Precondition: j may be
-// retried.
+// the job's. It changes nothing. uncompensated is the job's uncertaineffect.List. Precondition: j
+// may be retried.
 //
 // Refusals: INVALID, TOO_LARGE, CONFLICT.
 func PlanInputChangeV10(

@@ -12,8 +12,8 @@ import (
 // The dead-letter queue does not show every stuck compensation: the compensation job may have been
 // canceled or never created, and the saga may have succeeded. So an index (record.KeyStuck) maps
 // sagas to their compensation jobs. An entry is written when a compensation gets stuck
-// (txn.Tx.SetCompensation) or loses its saga. It lasts until the compensation has succeeded or both jobs
-// are deleted, so readers must check the state of the jobs.
+// (txn.Tx.SetCompensation) or loses its saga. It lasts until the compensation has succeeded or both
+// jobs are deleted, so readers must check the state of the jobs.
 
 // IndexStuck updates the index for a compensation job that has ended, or for any job at the upgrade.
 // j needs no plan.

@@ -1,6 +1,6 @@
-// Package nodestats collects a node's statistics about the state machine. Meters counts attempts and
-// their durations by queue and task, for the node's metrics history. Work counts what applying an
-// entry cost.
+// Package nodestats collects a node's statistics about the state machine. Meters counts attempts
+// and their durations by queue and task, for the node's metrics history. Work counts what applying
+// an entry cost.
 //
 // The statistics are not replicated and may differ between nodes, so the effect of an entry must
 // never depend on them. The types are not safe for concurrent use. The package imports only the

@@ -1,5 +1,5 @@
-// Package rarekeyindex finds the rare keys of a full store without reading the common ones: the jobs that
-// have not succeeded, and the timers of tasks among those of retention.
+// Package rarekeyindex finds the rare keys of a full store without reading the common ones: the
+// jobs that have not succeeded, and the timers of tasks among those of retention.
 //
 // A stored index would cost every job two more writes, and change the state's hash. Pebble's block
 // properties see no values, and the tables of earlier releases have none. So this index lives in

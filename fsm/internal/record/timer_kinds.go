@@ -2,8 +2,8 @@ package record
 
 import "slices"
 
-// TimerKind is the kind of a timer: it selects the action that runs when the timer fires. The numbers
-// are stored: never change or reuse one.
+// TimerKind is the kind of a timer: it selects the action that runs when the timer fires. The
+// numbers are stored: never change or reuse one.
 type TimerKind uint8
 
 // Timer kinds. Every timer carries a TaskRef, called ref below, that identifies what it is for.

@@ -1,5 +1,5 @@
-// Package samplecommands is the table of sample commands from which the state machine's tests learn about
-// every command. Only tests use it.
+// Package samplecommands is the table of sample commands from which the state machine's tests learn
+// about every command. Only tests use it.
 //
 // A new job command needs a script in fsm/testdata/scripts and one [Row] at the end of [Table]:
 //

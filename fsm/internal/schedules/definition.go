@@ -78,8 +78,9 @@ type ticker interface {
 // progress is the part of a schedule that changes as it runs. A run is "handled" once it has been
 // started, skipped, counted as missed or made the waiting run.
 //
-// Invariant: a TimerScheduledRun timer exists at due if that is nonzero, and likewise a TimerWaitingRun timer at
-// release. The field running equals the number of the schedule's keyRunning keys.
+// Invariant: a TimerScheduledRun timer exists at due if that is nonzero, and likewise a
+// TimerWaitingRun timer at release. The field running equals the number of the schedule's
+// keyRunning keys.
 type progress struct {
 	id              ScheduleID
 	namespace, name string

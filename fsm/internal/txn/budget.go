@@ -12,7 +12,8 @@ import (
 // work that exceeds the budget is still completed.
 //
 // All replicas must stop at the same point. Costs are therefore estimated from the state alone,
-// roughly in microseconds of CPU time, and never depend on a clock or a cache (unlike nodestats.Work).
+// roughly in microseconds of CPU time, and never depend on a clock or a cache (unlike
+// nodestats.Work).
 //
 // The budget and the costs below are part of an entry's effect: changing one needs a new cluster
 // version (meta/version.go).

@@ -1,6 +1,6 @@
-// Package uncertaineffect remembers the tasks that have a compensation and may have had an effect without
-// succeeding, so that each is either compensated or listed as not compensated. A charge whose
-// response was lost is such a task. Nothing is stored for a task without a compensation.
+// Package uncertaineffect remembers the tasks that have a compensation and may have had an effect
+// without succeeding, so that each is either compensated or listed as not compensated. A charge
+// whose response was lost is such a task. Nothing is stored for a task without a compensation.
 //
 // # Terms
 //

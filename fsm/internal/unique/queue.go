@@ -136,8 +136,8 @@ func FireTurn(t *txn.Tx, id record.JobID) {
 	}
 }
 
-// KeyQueue describes the jobs that wait for the same unique key as a given job. (The statistics of a
-// task queue are a kernel.Line.)
+// KeyQueue describes the jobs that wait for the same unique key as a given job. (The statistics of
+// a task queue are a kernel.Line.)
 type KeyQueue struct {
 	Holder  record.JobID // zero if the key is free
 	Waiting uint64       // jobs in the queue

@@ -38,8 +38,8 @@ func ParseActivity(name string) (Activity, bool) {
 	return Activity(max(i, 0)), i > 0
 }
 
-// StepActivity is one activity of a step. A map can have several at once. The activity is never THROTTLED,
-// because throttling changes independently of the job; Summary.Current derives it.
+// StepActivity is one activity of a step. A map can have several at once. The activity is never
+// THROTTLED, because throttling changes independently of the job; Summary.Current derives it.
 type StepActivity struct {
 	nodestats.Route // has no queue or task if the step needs no worker
 	Activity        Activity

@@ -128,8 +128,8 @@ func HadEffect(t *txn.Tx, j *job.Job, ref record.TaskRef) (effect, known bool) {
 }
 
 // wasInterrupted reports whether the history of a task has an interrupted attempt in the current
-// round. That covers what has no note in package uncertaineffect: finally steps, and attempts from before
-// meta.VersionUnknownOutcomes.
+// round. That covers what has no note in package uncertaineffect: finally steps, and attempts from
+// before meta.VersionUnknownOutcomes.
 func wasInterrupted(t *txn.Tx, j *job.Job, ref record.TaskRef) (interrupted bool) {
 	low := record.KeyAttempts(ref)
 	t.Ascend(low, record.PrefixEnd(low), job.AttemptsKept+1, func(k, v []byte) {

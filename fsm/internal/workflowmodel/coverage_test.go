@@ -19,7 +19,8 @@ import (
 )
 
 // notGenerated lists the features of package dag that histories never contain, keyed by the reason.
-// Commands give their reason in samplecommands.Row.NotModeled. Everything else must occur in some history.
+// Commands give their reason in samplecommands.Row.NotModeled. Everything else must occur in some
+// history.
 var notGenerated = map[string]string{
 	"only the cluster creates such steps, which it does in the histories":                    "StepKind.compensate",
 	"it only rejects plans, which TestScope_HoldsForPlans in cluster/internal/api covers":    "Options.PlanScope",

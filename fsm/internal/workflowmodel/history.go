@@ -1,5 +1,5 @@
-// Package workflowmodel is a reference interpreter of workflows: a second, naive implementation of the
-// manual that the state machine is compared with. It shares no code with the state machine and
+// Package workflowmodel is a reference interpreter of workflows: a second, naive implementation of
+// the manual that the state machine is compared with. It shares no code with the state machine and
 // uses only the plain data types of package dag.
 //
 // Check reads a History, which is what operators and workers saw of a cluster, and reports the

@@ -1,5 +1,5 @@
-// Package canaryclient runs long-lived clients beside a workload, and checks what they experience: no
-// wait hangs, and no valid credential is denied (invariant L7).
+// Package canaryclient runs long-lived clients beside a workload, and checks what they experience:
+// no wait hangs, and no valid credential is denied (invariant L7).
 //
 // A workload's clients give up after a few seconds and ask again at the end, so they prove the log
 // but miss a call that never returns. An observer's waits have no deadline. Each client repeats a

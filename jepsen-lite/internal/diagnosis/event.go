@@ -1,6 +1,6 @@
-// Package diagnosis tells the user of `fanfold chaos app` what the faults did to the jobs that a failed
-// run names. It says what happened, and never that it was the cause: most jobs meet some fault, and
-// only the user knows the code.
+// Package diagnosis tells the user of `fanfold chaos app` what the faults did to the jobs that a
+// failed run names. It says what happened, and never that it was the cause: most jobs meet some
+// fault, and only the user knows the code.
 package diagnosis
 
 import (

@@ -20,8 +20,8 @@ import (
 // error once, and the kernel marks the unwritten pages clean. Reads still return the new data, even
 // in the next process, and the next sync succeeds without writing them.
 //
-// The on-disk contents of these pages are saved in a file, which faultclient.LosePower uses to simulate
-// a power failure. A page leaves that file when it is rewritten and synced.
+// The on-disk contents of these pages are saved in a file, which faultclient.LosePower uses to
+// simulate a power failure. A page leaves that file when it is rewritten and synced.
 type fsyncLossFS struct {
 	vfs.FS
 	faults *Faults

@@ -34,8 +34,8 @@ func repository(path string) string {
 	return abs
 }
 
-// shipped returns the manual's configuration for nodes without TLS. The package deploytest tests the
-// files of docs/deploy, which are for nodes with a secret.
+// shipped returns the manual's configuration for nodes without TLS. The package deploytest tests
+// the files of docs/deploy, which are for nodes with a secret.
 func shipped(program string) func(*site) string {
 	return func(s *site) string {
 		page, err := os.ReadFile(repository("docs/reference/older-forms.md"))

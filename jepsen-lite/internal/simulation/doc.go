@@ -12,9 +12,10 @@
 // kind of fault is enabled in a quarter of the plans, so that plans differ in their mix of faults
 // and not only in order. A failing plan is shrunk, and reported with a command that reproduces it.
 //
-// The state, and in the cluster tier the log (cluster/internal/wal, with 8 KiB segments), are stored on
-// vfs.NewCrashableMem. Votes keep a synced and an unsynced image. A crashed node's goroutines cannot
-// be killed, so they keep running, cut off from the network before their disk is captured.
+// The state, and in the cluster tier the log (cluster/internal/wal, with 8 KiB segments), are
+// stored on vfs.NewCrashableMem. Votes keep a synced and an unsynced image. A crashed node's
+// goroutines cannot be killed, so they keep running, cut off from the network before their disk is
+// captured.
 //
 // Half of a core seed's time goes to applying entries on three replicas and in the replay. Opening
 // Pebble, flushing, and emptying its pools between plans take a tenth each. Smaller plans would be

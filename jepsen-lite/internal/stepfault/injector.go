@@ -1,5 +1,6 @@
-// Package stepfault injects the faults of `fanfold chaos app` that are aimed at one step, submission or
-// signal, which killing processes at random rarely hits. It runs in the nodes, so it works with every SDK.
+// Package stepfault injects the faults of `fanfold chaos app` that are aimed at one step,
+// submission or signal, which killing processes at random rarely hits. It runs in the nodes, so it
+// works with every SDK.
 //
 // Each fault is one that a slow network or a frozen or crashed process can cause. None counts as an
 // attempt.

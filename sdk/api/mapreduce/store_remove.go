@@ -34,7 +34,8 @@ type BatchRemover interface {
 // maxRemovals limits the concurrent requests to a store that is not a BatchRemover.
 const maxRemovals = 16
 
-// RemoveFiles deletes those of the named files below dir that are Fanfold's. It does not look at holds.
+// RemoveFiles deletes those of the named files below dir that are Fanfold's. It does not look at
+// holds.
 func RemoveFiles[E ~entry](ctx context.Context, store Store[E], dir string, names []string) error {
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !IsOwnFile(name) })
 	if batch, ok := store.(BatchRemover); ok {

@@ -9,8 +9,8 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
-// FuzzReadContexts checks that a file is either rejected with its path in the error, or survives adding a
-// context and a round trip.
+// FuzzReadContexts checks that a file is either rejected with its path in the error, or survives
+// adding a context and a round trip.
 func FuzzReadContexts(f *testing.F) {
 	path := filepath.Join(f.TempDir(), "contexts.json")
 	f.Setenv(ContextsVariable, path)

@@ -125,7 +125,8 @@ func (o *outage) end() <-chan struct{} {
 	return o.ended
 }
 
-// stallTimeout returns how long a transfer may stall before a probe, and then for the probe's answer.
+// stallTimeout returns how long a transfer may stall before a probe, and then for the probe's
+// answer.
 func (o *outage) stallTimeout() time.Duration {
 	o.mu.Lock()
 	defer o.mu.Unlock()

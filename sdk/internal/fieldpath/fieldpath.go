@@ -1,5 +1,5 @@
-// Package fieldpath translates Go's view of a value into the cluster's: which JSON member a selected
-// struct field is, and how encoding/json decodes it ([dag.As]).
+// Package fieldpath translates Go's view of a value into the cluster's: which JSON member a
+// selected struct field is, and how encoding/json decodes it ([dag.As]).
 package fieldpath
 
 import (

@@ -1,5 +1,5 @@
-// Package journalexport copies the journals of durable functions out of a cluster, and replays the copies
-// without effects.
+// Package journalexport copies the journals of durable functions out of a cluster, and replays the
+// copies without effects.
 package journalexport
 
 import (

@@ -1,5 +1,5 @@
-// Package txtracker tracks the database transactions that one attempt of a task or step runs through
-// package outbox. The worker reads the result when it reports the attempt.
+// Package txtracker tracks the database transactions that one attempt of a task or step runs
+// through package outbox. The worker reads the result when it reports the attempt.
 package txtracker
 
 import (
@@ -54,8 +54,8 @@ func (a *Attempt) Conflict() error {
 // A cluster takes a permanent error at a first attempt to mean "no effect": it skips the
 // compensation, and allows a retry under a new key. After a commit, that would lose or repeat the
 // change. So the message gets a prefix. Its first half is one that exempts an error in every
-// cluster with that rule (fsm/internal/uncertaineffect), and its second half is for people. The error's
-// type stays, so declared errors and retry policies still match.
+// cluster with that rule (fsm/internal/uncertaineffect), and its second half is for people. The
+// error's type stays, so declared errors and retry policies still match.
 const prefix = "the outcome could not be reported: failed after a database commit: "
 
 // maxMessage is how many bytes of a message the cluster keeps.

@@ -6,16 +6,16 @@ import "time"
 // it cannot lose anything, so it counts as reliable, and hosts may skip their heartbeats
 // meanwhile.
 
-// ReliableAfter makes the network reliable once no link has been cut or restored, and no host killed, for
-// d. By default it is never reliable.
+// ReliableAfter makes the network reliable once no link has been cut or restored, and no host
+// killed, for d. By default it is never reliable.
 func (n *Network) ReliableAfter(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.reliableAfter = d
 }
 
-// Reliable returns a channel that is closed before the next link is cut or host is killed. It returns
-// nil if the network is not reliable.
+// Reliable returns a channel that is closed before the next link is cut or host is killed. It
+// returns nil if the network is not reliable.
 func (n *Network) Reliable() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()

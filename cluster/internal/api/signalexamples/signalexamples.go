@@ -1,5 +1,5 @@
-// Package signalexamples keeps the examples of signals that workers send in their hellos. They are not
-// replicated, because every worker repeats its hello to a new leader.
+// Package signalexamples keeps the examples of signals that workers send in their hellos. They are
+// not replicated, because every worker repeats its hello to a new leader.
 package signalexamples
 
 import (

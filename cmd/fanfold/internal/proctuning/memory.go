@@ -1,5 +1,5 @@
-// Package proctuning adapts the operating system process to running a node: its memory limit, garbage
-// collector, timer slack and huge pages, and its notifications to systemd.
+// Package proctuning adapts the operating system process to running a node: its memory limit,
+// garbage collector, timer slack and huge pages, and its notifications to systemd.
 //
 // These settings affect the whole process. docs/decisions/process-tuning.md has the
 // reasons for them.

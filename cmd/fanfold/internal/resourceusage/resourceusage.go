@@ -1,5 +1,5 @@
-// Package resourceusage measures the CPU time and memory of processes, and the size of directories, for the
-// benchmarks. Process measurements come from /proc, so they are only available on Linux.
+// Package resourceusage measures the CPU time and memory of processes, and the size of directories,
+// for the benchmarks. Process measurements come from /proc, so they are only available on Linux.
 package resourceusage
 
 import (

@@ -1,7 +1,7 @@
-// Package sampleshop is the workload of `fanfold dev --sample`: a small shop with steady traffic, and
-// five incidents to find in the dashboard. A queue has no workers, a tenant is throttled, a deploy
-// breaks a task, a worker is stuck, and a map-reduce is skewed. The first is permanent; the others
-// resolve themselves and recur.
+// Package sampleshop is the workload of `fanfold dev --sample`: a small shop with steady traffic,
+// and five incidents to find in the dashboard. A queue has no workers, a tenant is throttled, a
+// deploy breaks a task, a worker is stuck, and a map-reduce is skewed. The first is permanent; the
+// others resolve themselves and recur.
 package sampleshop
 
 import (

@@ -1,6 +1,6 @@
-// Package shellanalysis analyzes the commands of `fanfold map` and `fanfold mapreduce` without running
-// them. [Analyze] finds the files and variables that a command names, [Instrument] rewrites a shell
-// line so that its exit code can be trusted, and [Prepare] starts scripts as a shell would.
+// Package shellanalysis analyzes the commands of `fanfold map` and `fanfold mapreduce` without
+// running them. [Analyze] finds the files and variables that a command names, [Instrument] rewrites
+// a shell line so that its exit code can be trusted, and [Prepare] starts scripts as a shell would.
 package shellanalysis
 
 import (

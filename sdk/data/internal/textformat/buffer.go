@@ -1,5 +1,5 @@
-// Package textformat reads the records of text files: lines, JSON Lines and CSV. It detects compression
-// and encoding, and reads any byte range of a plain file, so that tasks can share one.
+// Package textformat reads the records of text files: lines, JSON Lines and CSV. It detects
+// compression and encoding, and reads any byte range of a plain file, so that tasks can share one.
 //
 // # Irregular files
 //

@@ -26,8 +26,8 @@ func (c *checker) checkOuterVariables(f *function) {
 	}
 }
 
-// belongsToJob reports whether each replay creates its own v. The receiver of a method that is given
-// to Define is a service, which all jobs share.
+// belongsToJob reports whether each replay creates its own v. The receiver of a method that is
+// given to Define is a service, which all jobs share.
 func (c *checker) belongsToJob(v *types.Var) bool {
 	owner := c.owners[v]
 	if owner == nil || !owner.isRoot() || isSynchronized(v.Type()) {

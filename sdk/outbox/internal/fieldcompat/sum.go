@@ -1,5 +1,5 @@
-// Package fieldcompat compares values with their records across deploys, which may add and remove the
-// fields of structs.
+// Package fieldcompat compares values with their records across deploys, which may add and remove
+// the fields of structs.
 package fieldcompat
 
 import (
