@@ -205,7 +205,8 @@ func (s *submitSettings) derivePartition(job RawJob, log *slog.Logger) {
 		if step := &g.Steps[i]; step.Options.PartitionBy != "" && step.Input.Op == dag.OpInput {
 			s.options().Partition = step.Options.PartitionOf(job.Input)
 			if s.options().Partition != "" {
-				warn.Once(log, step.Task, "PartitionBy sends a part of an encoded input in plain text: to hide it, submit with a Partition that is a hash of it",
+				warn.Once(log, step.Task, "PartitionBy sends a part of an encoded input in plain text: "+
+					"to hide it, submit with a Partition that is a hash of it",
 					"task", step.Task, "pointer", step.Options.PartitionBy)
 			}
 			return
