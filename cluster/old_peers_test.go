@@ -182,3 +182,21 @@ func TestOldData_AMemberThatIsGoneCanBeRemoved(t *testing.T) {
 		}
 	})
 }
+
+// Removing an unknown node commits only a barrier, and a suspended leader adds nothing after it.
+func TestOldData_ABarrierDoesNotLookLikeAStuckNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, threeNodes...)
+		w.restartAll(release08)
+		leader := w.restartAll(thisRelease)
+		if err := leader.RemoveNode(w.ctx, "typo"); err == nil {
+			t.Error("an unknown node was removed")
+		}
+		time.Sleep(time.Minute)
+		for _, id := range threeNodes {
+			if why := w.nodes[id].Unready(); why != "" {
+				t.Errorf("%s would reject backups: %s", id, why)
+			}
+		}
+	})
+}

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
 )
 
@@ -44,7 +46,26 @@ func (n *Node) checkApplyProgress() {
 	if i := n.instance.Load(); i != nil {
 		committed = i.raft.CommitIndex()
 	}
+	if !n.hasWorkIn(applied+1, committed) {
+		committed = applied
+	}
 	n.progress.observe(applied, committed)
+}
+
+// hasWorkIn reports whether the log has an entry for the state machine from first to last. Raft
+// keeps its barriers and no-ops to itself, so in an idle cluster the applied index may stay behind
+// them for good.
+func (n *Node) hasWorkIn(first, last uint64) bool {
+	for index := first; index <= last; index++ {
+		var entry raft.Log
+		if err := n.logs.GetLog(index, &entry); err != nil {
+			return true // unknown, as while a snapshot replaces the log
+		}
+		if entry.Type != raft.LogBarrier && entry.Type != raft.LogNoop {
+			return true
+		}
+	}
+	return false
 }
 
 // Unready returns why this node should not get requests even if it knows a leader, or "" if it is
