@@ -63,7 +63,9 @@ func newWorld(t *testing.T, founders ...string) *world {
 		for _, n := range w.nodes {
 			w.stop(n.id)
 		}
-		time.Sleep(10 * time.Second) // virtual: lets Raft's calls to stopped nodes time out
+		// This virtual time lets Raft's calls to stopped nodes time out. One may wait to be sent, and
+		// then for its response.
+		time.Sleep(10*time.Second + 2*w.calls)
 		// Pebble keeps objects with channels in global pools, and they must not reach another
 		// bubble. Two collections empty a pool.
 		runtime.GC()
