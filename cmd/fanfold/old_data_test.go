@@ -3,8 +3,11 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -104,4 +107,35 @@ func TestOldData_CommandsSayHowToFinishTheUpgrade(t *testing.T) {
 			t.Errorf("%s does not say %q:\n%s", step.command, step.output, &output)
 		}
 	}
+}
+
+func TestOldData_MapStartsOverOnlyWithFresh(t *testing.T) {
+	cache := t.TempDir()
+	t.Setenv("XDG_CACHE_HOME", cache)
+	t.Setenv("HOME", cache) // for systems without that variable
+	t.Chdir(t.TempDir())
+	wantExit := func(want exit.Code, flags ...string) {
+		t.Helper()
+		var output strings.Builder
+		args := slices.Concat([]string{"map"}, flags, []string{"--attempts", "1", "test -e {}", ":::", "flag"})
+		if code := run(t.Context(), args, nil, &output, &output); code != int(want) {
+			t.Fatalf("%q: got exit code %d, want %d:\n%s", args, code, want, &output)
+		}
+	}
+	wantExit(exit.JobFailed)
+	userCache, _ := os.UserCacheDir() // the command has just used it
+	journals, _ := filepath.Glob(filepath.Join(userCache, "fanfold-map", "*.run"))
+	if len(journals) != 1 {
+		t.Fatalf("got the journals %q, want one", journals)
+	}
+	dir := strings.TrimSuffix(journals[0], ".run") + ".node"
+	if err := errors.Join(os.RemoveAll(dir), os.WriteFile("flag", nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	restore := cluster.Restore{NodeID: "n1", DataDir: dir, Logger: slog.New(slog.DiscardHandler)}
+	if _, err := restore.Run(oldSnapshot(t)); err != nil {
+		t.Fatal(err)
+	}
+	wantExit(exit.Conflict)
+	wantExit(exit.OK, "--fresh")
 }

@@ -96,7 +96,7 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 				return exit.With(exit.Usage, "", err)
 			}
 			c.In, c.Out, c.Err = a.In, a.Out, a.Err
-			c.Cluster, c.Connect = selectCluster(a, config)
+			c.Cluster, c.Connect = selectCluster(a, config, c.Fresh)
 			if c.Fresh && c.KeepFinished {
 				return exit.Usagef("--fresh and --keep-finished are opposites: choose one")
 			}

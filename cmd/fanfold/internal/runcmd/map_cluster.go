@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/fanfold/fanfold/cluster"
@@ -24,11 +25,19 @@ type connectFunc = func(ctx context.Context, dir string) (*sdk.Client, func() er
 
 // selectCluster returns the address of the cluster that runs a map or a map-reduce, and a function
 // that connects to it. If none is configured, the address is empty and the function starts a node.
-func selectCluster(a *cli.App, config sdk.ClientConfig) (address string, connect connectFunc) {
+// With fresh, it discards a run that the node cannot resume.
+func selectCluster(a *cli.App, config sdk.ClientConfig, fresh bool) (address string, connect connectFunc) {
 	if a.Target.Configured {
 		return a.Address, connectTo(config)
 	}
 	return "", func(ctx context.Context, dir string) (*sdk.Client, func() error, error) {
+		client, stop, err := startEmbeddedNode(ctx, a, dir)
+		if !fresh || !errors.Is(err, errOldRun) {
+			return client, stop, err
+		}
+		if err := os.RemoveAll(dir); err != nil {
+			return nil, nil, err
+		}
 		return startEmbeddedNode(ctx, a, dir)
 	}
 }
@@ -86,6 +95,8 @@ func startEmbeddedNode(ctx context.Context, a *cli.App, dir string) (*sdk.Client
 // leaderPoll is how often a starting node is asked whether it leads.
 const leaderPoll = 5 * time.Millisecond
 
+var errOldRun = errors.New("an earlier release has left this run unfinished")
+
 // checkResumable fails if dir holds a run of an old release, whose node would reject every call
 // until the client gave up. It waits until the node leads or has ended, and leaves its error in
 // ended.
@@ -94,9 +105,9 @@ func checkResumable(ctx context.Context, node *cluster.Node, dir string, ended c
 		leader, leads := node.Leading()
 		if leads && leader.CheckUpgraded() != nil {
 			return exit.With(exit.Conflict,
-				fmt.Sprintf("to resume it, start `fanfold dev --data %[1]s`, run `fanfold cluster upgrade finish`, "+
-					"and stop it again; to start over, delete %[1]s", dir),
-				errors.New("an earlier release has left this run unfinished"))
+				fmt.Sprintf("to resume it, start `fanfold dev --data %s`, run `fanfold cluster upgrade finish`, "+
+					"and stop it again; to start over, add --fresh", dir),
+				errOldRun)
 		}
 		if leads {
 			return nil

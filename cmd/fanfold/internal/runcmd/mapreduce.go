@@ -71,7 +71,7 @@ With --remote, the workers also write the files of --output if that is a bucket.
 				return err
 			}
 			c.Out, c.Err = a.Out, a.Err
-			c.Cluster, c.Connect = selectCluster(a, config)
+			c.Cluster, c.Connect = selectCluster(a, config, c.Fresh)
 			if a.Target.Configured {
 				c.Submitted = func(id string) { fmt.Fprintln(a.Err, "submitted job", id) }
 			}
