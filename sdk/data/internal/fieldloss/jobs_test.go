@@ -198,7 +198,7 @@ func TestInput_NamesFieldsThatNoRecordFills(t *testing.T) {
 			{source: documents("a", `{"custid":null,"name":""}`), want: []string{"a value for CustID:"}},
 			{
 				source: documents("bad", misspelled).And(documents("good", `{"custid":1,"name":""}`)),
-				want:   []string{"bad: notice_test.order: no document has a value for CustID:"},
+				want:   []string{"bad: fieldloss_test.order: no document has a value for CustID:"},
 			},
 			{source: documents("custid=1/a", misspelled)},
 			{
@@ -253,7 +253,7 @@ func TestKeys_MarshalersNullsAndPointersAreNoticed(t *testing.T) {
 		c.deploy(sorted, joined, ordered, find)
 		c.logDefault()
 		table := must(run(c, sorted, data.List(0, 9)))
-		c.wantLogged("Sort: keys sort by the text that the marshaler of notice_test.stamp writes")
+		c.wantLogged("Sort: keys sort by the text that the marshaler of fieldloss_test.stamp writes")
 		must(run(c, ordered, data.List(1)))
 		c.wantLogged("OrderValues: keys sort by the text")
 		if pairs := must(run(c, joined, data.Both(data.List(0, 0, 1), data.List(0, 0, 0, 1)))); pairs.Rows != 7 {
