@@ -43,8 +43,10 @@ func (n *Node) FinishUpgrade(ctx context.Context, e *engine.Engine) (uint32, err
 	}
 	if len(unreachable) > 0 {
 		return 0, refusal(fsm.CodeConflict, byNumber(unreachable,
-			"%s is unreachable and may run an older version: start it, or remove it if it is permanently gone",
-			"%s are unreachable and may run an older version: start them, or remove those that are permanently gone"),
+			"%s is unreachable and may run an older version: "+
+				"start it with this release, or remove it if it is permanently gone",
+			"%s are unreachable and may run an older version: "+
+				"start them with this release, or remove those that are permanently gone"),
 			strings.Join(unreachable, ", "))
 	}
 	if _, err := e.FinishUpgrade(ctx); err != nil {

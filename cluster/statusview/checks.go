@@ -45,7 +45,7 @@ const ClusterProblemCode = "CLUSTER"
 // and keeps the severe ones first.
 func WithProblems(s *apiv1.ClusterStatusResponse, ofNamespace []*apiv1.Problem) []*apiv1.Problem {
 	var severe, mild []*apiv1.Problem
-	for _, c := range append(ClusterChecks(s, nil), NodeChecks(s)...) {
+	for _, c := range slices.Concat(unfinishedUpgrade(s), ClusterChecks(s, nil), NodeChecks(s)) {
 		if c.Result == Pass {
 			continue
 		}

@@ -8,8 +8,26 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
 	"github.com/fanfold/fanfold/cluster/internal/problems"
+	"github.com/fanfold/fanfold/engine"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
+
+// unfinishedUpgrade reports a cluster whose version is too old to run jobs. Without a leader, a low
+// version may only mean that the node has not received the log yet. It is not among ClusterChecks,
+// because `fanfold doctor` has a more detailed check of versions.
+func unfinishedUpgrade(s *apiv1.ClusterStatusResponse) []Check {
+	version := s.GetClusterVersion()
+	if version == 0 || version >= engine.MinVersion || s.GetLeaderId() == "" {
+		return nil
+	}
+	return []Check{{
+		About:  "upgrade",
+		Result: Fail,
+		Title:  "No jobs run until the upgrade is finished",
+		Says:   fmt.Sprintf("the cluster is at version %d, and this release needs %d", version, engine.MinVersion),
+		Next:   "follow docs/upgrade-older.md, and then run `fanfold cluster upgrade finish`",
+	}}
+}
 
 // intake reports a cluster that rejects new jobs, or is paused, for lack of disk space.
 func intake(s *apiv1.ClusterStatusResponse) (all []Check) {

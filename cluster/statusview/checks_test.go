@@ -130,3 +130,13 @@ func TestChecks_ReportsWhoStartsASecondCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestWithProblems_AnUnfinishedUpgradeComesFirst(t *testing.T) {
+	for version, want := range map[uint32]bool{10: true, 11: false} {
+		status := &apiv1.ClusterStatusResponse{LeaderId: "n1", ClusterVersion: version}
+		first := WithProblems(status, []*apiv1.Problem{{Title: "another", Severe: true}})[0]
+		if got := first.Severe && strings.Contains(first.Advice, "upgrade finish"); got != want {
+			t.Errorf("at version %d, the first problem is %v", version, first)
+		}
+	}
+}

@@ -32,6 +32,7 @@ var releasedPaths = map[string]string{
 	"reference/graphs.md":                    "the TypeScript SDK",
 	"release-notes.md":                       "the description of each release",
 	"security.md":                            "the Kubernetes manifest",
+	"upgrade-older.md":                       "a cluster below version 11",
 	"upgrade.md":                             "fanfold doctor",
 	"webhooks.md":                            "the API definition",
 

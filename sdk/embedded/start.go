@@ -85,7 +85,7 @@ func (n *Node) takeOver(dir string, cfg Config) error {
 		}
 	case version < engine.MinVersion:
 		return fmt.Errorf("%s is at cluster version %d, and this release runs no jobs below version %d: "+
-			"copy the directory as a backup, read docs/upgrade.md, and set embedded.Config.FinishUpgrade, "+
+			"copy the directory as a backup, read docs/upgrade-older.md, and set embedded.Config.FinishUpgrade, "+
 			"after which the old release cannot open it", dir, version, engine.MinVersion)
 	case version < fsm.Version:
 		cfg.Logger.Warn("this release's new features are off: "+

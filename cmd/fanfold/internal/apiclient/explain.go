@@ -150,7 +150,7 @@ func Refused(info *apiv1.ErrorInfo) error {
 	case "NO_LEADER", "NOT_LEADER":
 		if info.GetSubcode() == subcode.UpgradeUnfinished {
 			return exit.With(exit.Conflict,
-				"that cannot be undone: take a backup first, and see docs/upgrade.md for the effect on jobs", err)
+				"that cannot be undone: take a backup first, and see docs/upgrade-older.md for the effect on jobs", err)
 		}
 		return exit.With(exit.Unavailable, "`fanfold cluster status` shows which nodes are reachable; `job list "+
 			"--stale` and `batch list --stale` work without a leader", err)

@@ -231,7 +231,7 @@ func checkNodeCertificate(ctx context.Context, dir, address string) Finding {
 func checkVersions(s *apiv1.ClusterStatusResponse) Finding {
 	switch line := upgradeLine(s); {
 	case line != "" && s.GetClusterVersion() < engine.MinVersion:
-		return Finding{"versions", Fail, line, "see docs/upgrade.md"}
+		return Finding{"versions", Fail, line, "see docs/upgrade-older.md"}
 	case line != "":
 		return Finding{"versions", Warn, line, "see docs/upgrade.md"}
 	}

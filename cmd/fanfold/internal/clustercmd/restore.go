@@ -101,7 +101,7 @@ of the old cluster first, or both clusters will run the same jobs.`,
 			}
 			if version < engine.MinVersion {
 				v.Note("next: run `fanfold cluster upgrade finish`: the backup is of cluster version %d, and this "+
-					"release runs no jobs below version %d; see docs/upgrade.md", version, engine.MinVersion)
+					"release runs no jobs below version %d; see docs/upgrade-older.md", version, engine.MinVersion)
 			}
 			return missingFiles
 		},
