@@ -13,14 +13,6 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// With workers.go, this file also compiles in the source of release 0.4, which fails W5 to W7:
-//
-//	mkdir /tmp/0.4 && git archive ea29e96 | tar -x -C /tmp/0.4
-//	cp jepsen-lite/internal/workload/{defaults,workers}.go /tmp/0.4/jepsen-lite/workload
-//	go -C /tmp/0.4 build -o old ./jepsen-lite
-//	go run ./jepsen-lite run --workload defaults --nemesis deploy \
-//		--node-binary /tmp/0.4/old --worker-binary /tmp/0.4/old
-
 func init() {
 	register(Workload{
 		Name:      "defaults",

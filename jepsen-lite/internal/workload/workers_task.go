@@ -14,15 +14,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// This file is the part of the workload "workers" that runs in the workers. It also compiles in the
-// source of release 0.3, on which the checker must fail:
-//
-//	mkdir /tmp/0.3 && git archive 6d46925 | tar -x -C /tmp/0.3
-//	cp jepsen-lite/internal/workload/workers_task.go /tmp/0.3/jepsen-lite/workload
-//	echo 'func init() { register(workersWorkload) }' >> /tmp/0.3/jepsen-lite/workload/workers_task.go
-//	go -C /tmp/0.3 build -o old ./jepsen-lite
-//	go run ./jepsen-lite run --workload workers --nemesis long-outage \
-//		--node-binary /tmp/0.3/old --worker-binary /tmp/0.3/old
+// This file is the part of the workload "workers" that runs in the workers.
 
 const (
 	// Workers with an even number have a lease that the faults outlast. The others have one that

@@ -26,15 +26,13 @@ var (
 		}
 		return item
 	})
-	//lint:ignore SA1019 --against may name release 0.4, whose nodes cannot run Define
-	functionOfSteps = durable.New("bench.steps", func(ctx context.Context, item Item) (_ Item, err error) {
+	functionOfSteps = durable.Define("bench.steps", func(ctx context.Context, item Item) (_ Item, err error) {
 		for i := 0; i < functionSteps && err == nil; i++ {
 			item, err = durable.Step(ctx, "advance", func(ctx context.Context) (Item, error) { return advance(ctx, item) })
 		}
 		return item, err
 	})
-	//lint:ignore SA1019 --against may name release 0.4, whose nodes cannot run Define
-	functionOfCalls = durable.New("bench.calls", func(ctx context.Context, item Item) (_ Item, err error) {
+	functionOfCalls = durable.Define("bench.calls", func(ctx context.Context, item Item) (_ Item, err error) {
 		for i := 0; i < functionSteps && err == nil; i++ {
 			item, err = durable.Call(ctx, advanceTask, item)
 		}
