@@ -21,13 +21,16 @@ import (
 func TestSubmit_FollowsTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()
-		follower := &scripted{leader: "old:1", submit: func(context.Context, []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
-			return nil, notLeader("old:1")
-		}}
-		serve(t, n, "follower:1", follower)
-		serve(t, n, "old:1", &scripted{leader: "old:1", submit: func(context.Context, []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
-			return nil, notLeader("new:1")
-		}})
+		redirect := func(to string) *scripted {
+			return &scripted{leader: "old:1", submit: func(context.Context, []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
+				// The client tests a new address in the background. If tries took no time, the
+				// scheduler would decide how many of them overtake that test.
+				time.Sleep(time.Millisecond)
+				return nil, notLeader(to)
+			}}
+		}
+		serve(t, n, "follower:1", redirect("old:1"))
+		serve(t, n, "old:1", redirect("new:1"))
 		serve(t, n, "new:1", &scripted{leader: "new:1", submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
 			return accept(jobs), nil
 		}})
