@@ -24,8 +24,9 @@ var Analyzer = &analysis.Analyzer{
 
 Outside its steps, a durable function must not use the clock, timers, random
 values, the environment, I/O, a select, or the order of a map. It must not read
-a variable that a step has assigned, or call an operation inside a step or on
-another goroutine.
+a variable that a step has assigned, or wait under a context's deadline. It must
+not defer an operation, or call one inside a step, on another goroutine or in a
+plain task.
 
 To silence a report, write "//durablevet:ignore REASON" at the end of its line,
 or alone on the line above.`,

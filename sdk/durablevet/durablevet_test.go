@@ -23,5 +23,6 @@ func TestAnalyzer_ReportsExactlyTheMarkedLines(t *testing.T) {
 		t.Fatalf("go list: %v\n%s", err, out)
 	}
 	analysistest.Run(t, analysistest.TestData(), durablevet.Analyzer,
-		"app/mistakes", "app/hazards", "app/calls", "app/variables", "app/maporder", "app/silent")
+		"app/mistakes", "app/hazards", "app/calls", "app/variables", "app/maporder", "app/iterators",
+		"app/misuse", "app/silent")
 }

@@ -47,6 +47,7 @@ var catalog = map[string][]entry{
 		{environment, "Getenv LookupEnv Environ ExpandEnv Hostname Getpid Getwd"},
 		{inputOutput, "Chdir Chmod Chown Chtimes CopyFS Create CreateTemp Link Lstat Mkdir* Open* Read* " +
 			"Remove* Rename StartProcess Stat Symlink Truncate WriteFile"},
+		{inputOutput, "File.Read* Root.Ch* Root.Create Root.L* Root.Mkdir* Root.Open* Root.Re* Root.S* Root.WriteFile"},
 	},
 	"io/ioutil":     {{inputOutput, "ReadDir ReadFile TempDir TempFile WriteFile"}},
 	"path/filepath": {{inputOutput, "Glob Walk WalkDir"}},
@@ -103,10 +104,23 @@ func describe(fn *types.Func) *summary {
 		if hazard.isValue() && fn.Signature().Results().Len() > 0 {
 			found.Fate = returned
 		}
-		return &summary{Causes: []cause{found}}
+		s := new(summary)
+		if hazard == stepOnly {
+			s = withCallbacks(fn, called)
+		}
+		s.Causes = []cause{found}
+		return s
 	}
 	switch pkg {
-	case "slices", "sort", "maps", "strings", "golang.org/x/exp/slices":
+	case sdkPath:
+		if name == "NewTask" {
+			return withCallbacks(fn, handled)
+		}
+	case sdkPath + "/data":
+		if !takesContext(fn.Signature()) { // it declares tasks, and runs nothing yet
+			return withCallbacks(fn, handled)
+		}
+	case "iter", "slices", "sort", "maps", "strings", "golang.org/x/exp/slices":
 		s := withCallbacks(fn, called)
 		if sortsInPlace(pkg, name) || (pkg == "maps" && matches("Copy Insert DeleteFunc", name)) {
 			s.Params[1].Writes = []string{""}
@@ -122,6 +136,11 @@ func describe(fn *types.Func) *summary {
 	case "sync", "golang.org/x/sync/errgroup":
 		if matches("WaitGroup.Go Group.Go Group.TryGo", name) {
 			return withCallbacks(fn, spawned)
+		}
+		if name == "Map.Range" {
+			s := withCallbacks(fn, called)
+			s.Params[1].Unordered = true
+			return s
 		}
 	}
 	return nil
@@ -147,7 +166,7 @@ func hazardOf(pkg string, fn *types.Func) (hazard, bool) {
 
 func describeDurable(fn *types.Func) *summary {
 	name := memberName(fn)
-	if matches("Define New", name) {
+	if name == "Define" {
 		return withCallbacks(fn, defined)
 	}
 	if !takesContext(fn.Signature()) || matches("Check CheckJournal SaveJournal", name) {
@@ -159,6 +178,12 @@ func describeDurable(fn *types.Func) *summary {
 	}
 	s.Operation = &cause{Name: "durable." + name}
 	s.Records = !matches("All Completed Future.Cancel Future.Get", name)
+	if !matches("*.Cancel", name) {
+		s.Work = s.Operation
+	}
+	if matches("All Call Completed First *.Get Receive Request Sleep Start", name) {
+		s.Params[1].Wait = s.Operation
+	}
 	return s
 }
 

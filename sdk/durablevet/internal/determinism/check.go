@@ -3,7 +3,7 @@
 // An operation is a call of package durable that a replay must meet again. Step code is what a step
 // runs; a replay skips it, so it may do almost anything. Body code is the rest of a durable
 // function. A root is a function that is known to be body code: it is given to Define, or it
-// reaches an operation, which would panic anywhere else.
+// reaches an operation, which would panic anywhere else, and is not given to a step or plain task.
 //
 // Each function gets a summary, which other packages read as a fact. Only roots are blamed, so a
 // helper that reads the clock stays usable in steps. False alarms cost more than misses, since
@@ -57,15 +57,17 @@ func Run(pass *analysis.Pass) (any, error) {
 	c.converge(c.findRoles)
 	c.converge(c.findWrites)
 	c.converge(c.findFates)
-	c.converge(c.findUnorderedResult)
+	c.converge(c.findOrders)
 	c.converge(c.findCauses)
+	c.converge(c.findWaits)
 
 	for _, f := range c.functions {
+		c.checkPlacement(f)
 		if f.isRoot() {
 			c.checkCauses(f)
-			c.checkPlacement(f)
 			c.checkOuterVariables(f)
 			c.checkMapOrder(f)
+			c.checkCancels(f)
 		}
 	}
 	c.exportFacts()

@@ -220,7 +220,7 @@ func (c *checker) isSink(k *call) bool {
 		return stream != nil && stream.Pkg().Path() == "os"
 	}
 	return t.is("fmt", "Print", "Printf", "Println", "Errorf") ||
-		t.is("context", "WithDeadline", "WithDeadlineCause", "WithTimeout", "WithTimeoutCause") ||
+		setsDeadline(t) ||
 		t.is(sdkPath, "Log", "Progress", "Heartbeat")
 }
 

@@ -20,6 +20,7 @@ type function struct {
 	calls []*call
 
 	isStep    bool
+	isHandler bool                // it is the handler of a plain task
 	isDefined bool                // it is the body of a durable function
 	roles     map[*types.Var]role // what it does with parameters, also those of outer functions
 	writes    []write             // those that its caller can observe
@@ -28,12 +29,16 @@ type function struct {
 }
 
 func (f *function) isRoot() bool {
-	return f.isDefined || (f.summary.Operation != nil && !f.isStep)
+	return f.isDefined || (f.summary.Operation != nil && !f.isStep && !f.isHandler)
 }
 
 func (f *function) isLiteral() bool {
 	_, ok := f.node.(*ast.FuncLit)
 	return ok
+}
+
+func (f *function) returnsFunc() bool {
+	return f.signature.Results().Len() > 0 && isFunc(f.signature.Results().At(0).Type())
 }
 
 // isIn reports whether f is outer, or a literal inside it.
@@ -126,6 +131,11 @@ func (v indexer) Visit(node ast.Node) ast.Visitor {
 		v.addValue(n.Key, nil)
 		v.addValue(n.Value, nil)
 		v.in.nodes = append(v.in.nodes, n)
+		if isFunc(v.info.TypeOf(n.X)) { // the loop calls its iterator
+			implicit := &ast.CallExpr{Fun: n.X, Rparen: n.X.End() - 1}
+			v.parents[implicit] = n
+			v.in.nodes = append(v.in.nodes, implicit)
+		}
 	case *ast.UnaryExpr:
 		if n.Op == token.AND {
 			v.addValue(n.X, nil)
@@ -134,7 +144,7 @@ func (v indexer) Visit(node ast.Node) ast.Visitor {
 		if isRandomReader(v.info.Uses[n.Sel]) {
 			v.in.nodes = append(v.in.nodes, n)
 		}
-	case *ast.CallExpr, *ast.IncDecStmt, *ast.ReturnStmt, *ast.SelectStmt:
+	case *ast.CallExpr, *ast.DeferStmt, *ast.IncDecStmt, *ast.ReturnStmt, *ast.SelectStmt:
 		v.in.nodes = append(v.in.nodes, n)
 	}
 	v.parent = node

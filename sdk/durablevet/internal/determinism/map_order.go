@@ -16,10 +16,17 @@ type order struct {
 
 // isUnordered reports whether e is a slice, string or iterator in the order of a map.
 func (c *checker) isUnordered(e ast.Expr) bool {
-	return order{checker: c, seen: map[*types.Var]bool{}}.isUnordered(e)
+	return c.newOrder().isUnordered(e)
+}
+
+func (c *checker) newOrder() order {
+	return order{checker: c, seen: map[*types.Var]bool{}}
 }
 
 func (o order) isUnordered(e ast.Expr) bool {
+	if isIterator(o.info.TypeOf(e)) && o.summaryOf(o.resolve(e, maxAliases)).param(1).Unordered {
+		return true
+	}
 	switch e := ast.Unparen(e).(type) {
 	case *ast.Ident:
 		return o.isUnorderedVariable(o.variableOf(e))
@@ -32,7 +39,7 @@ func (o order) isUnordered(e ast.Expr) bool {
 			return o.builtin(e) == "append" && slices.ContainsFunc(e.Args, o.isUnordered)
 		case mapOf(k) != nil:
 			return true
-		case keepsOrder(k.callee):
+		case keepsOrder(k.callee), o.summaryOf(k.callee).Streams:
 			return slices.ContainsFunc(e.Args, o.isUnordered)
 		}
 		return o.summaryOf(k.callee).Unordered
@@ -59,13 +66,27 @@ func (o order) growsInMapOrder(use *ast.Ident) bool {
 	if assign.Tok != token.ADD_ASSIGN && (!isCall || o.builtin(value) != "append") {
 		return false
 	}
+	return o.repeatsInMapOrder(use)
+}
+
+// repeatsInMapOrder reports whether a loop or a callback repeats a use for a map's items.
+func (o order) repeatsInMapOrder(use *ast.Ident) bool {
 	declared := o.variableOf(use).Pos()
-	for n := ast.Node(assign); n != nil && !contains(n, declared); n = o.parents[n] {
-		if loop, ok := n.(*ast.RangeStmt); ok && o.rangesInMapOrder(loop) {
+	for n := ast.Node(use); n != nil && !contains(n, declared); n = o.parents[n] {
+		if loop, ok := n.(*ast.RangeStmt); (ok && o.rangesInMapOrder(loop)) || o.isCalledInMapOrder(n) {
 			return true
 		}
 	}
 	return false
+}
+
+// isCalledInMapOrder reports whether n is an argument that its callee calls for a map's items.
+func (c *checker) isCalledInMapOrder(n ast.Node) bool {
+	expr, _ := c.parents[n].(*ast.CallExpr)
+	k := c.calls[expr]
+	return k != nil && slices.ContainsFunc(k.args, func(arg argument) bool {
+		return arg.expr == n && c.summaryOf(k.callee).param(arg.slot).Unordered
+	})
 }
 
 func (o order) rangesInMapOrder(loop *ast.RangeStmt) bool {
@@ -119,6 +140,41 @@ func isExpr(n ast.Node) bool {
 	return ok
 }
 
+// findOrders finds the parameters that f calls in the order of a map, and whether its result is in
+// that order. An iterator is unordered if it calls its yield so.
+func (c *checker) findOrders(f *function) (changed bool) {
+	for slot, v := range f.params {
+		param := &f.summary.Params[slot]
+		if param.Role&called == 0 || param.Unordered {
+			continue
+		}
+		param.Unordered = slices.ContainsFunc(c.uses[v], func(use *ast.Ident) bool {
+			return !c.isIgnored(use.Pos()) && c.newOrder().repeatsInMapOrder(use)
+		})
+		changed = changed || param.Unordered
+	}
+	if !f.summary.Streams && f.returnsFunc() && c.streams(f) {
+		f.summary.Streams = true
+		changed = true
+	}
+	return c.findUnorderedResult(f) || changed
+}
+
+// streams reports whether f returns an iterator that yields inside a loop over one of f's
+// parameters. A filter does that, and a sorting adapter does not.
+func (c *checker) streams(f *function) bool {
+	iterator := c.returnedBy(f, maxAliases).local
+	if iterator == nil || iterator.parent != f || !isIterator(iterator.signature) {
+		return false
+	}
+	return slices.ContainsFunc(nodesOf[*ast.RangeStmt](iterator), func(loop *ast.RangeStmt) bool {
+		yields := slices.ContainsFunc(c.uses[iterator.params[1]], func(use *ast.Ident) bool {
+			return contains(loop.Body, use.Pos())
+		})
+		return yields && isIterator(c.info.TypeOf(loop.X)) && c.resolve(loop.X, maxAliases).param != nil
+	})
+}
+
 // findUnorderedResult finds whether f returns a value in the order of a map, which is no mistake
 // yet: its caller may sort it.
 func (c *checker) findUnorderedResult(f *function) (changed bool) {
@@ -132,7 +188,7 @@ func (c *checker) findUnorderedResult(f *function) (changed bool) {
 		if len(r.Results) > 0 {
 			return c.isUnordered(r.Results[0])
 		}
-		return order{checker: c, seen: map[*types.Var]bool{}}.isUnorderedVariable(f.signature.Results().At(0))
+		return c.newOrder().isUnorderedVariable(f.signature.Results().At(0))
 	})
 	return f.summary.Unordered
 }
@@ -151,6 +207,9 @@ func (c *checker) checkMapOrder(f *function) {
 		}
 		if i.role == stepped && i.local != nil && i.local.isIn(f) {
 			c.checkCaptured(i)
+		}
+		if c.isCalledInMapOrder(i.at) && c.summaryOf(i.target).Records {
+			c.reportUnordered(i.call.expr.Pos(), i.call.expr.Fun)
 		}
 		if i.isCallee() && c.summaryOf(i.target).Records {
 			for _, arg := range i.call.expr.Args {
@@ -173,7 +232,7 @@ func (c *checker) checkLoop(f *function, loop *ast.RangeStmt) (isWrong bool) {
 	if k := c.callAt(source); k != nil && mapOf(k) != nil {
 		source = mapOf(k)
 	}
-	if m, ok := c.info.TypeOf(source).Underlying().(*types.Map); ok {
+	if m, ok := underlying(c.info.TypeOf(source)).(*types.Map); ok {
 		c.reportMapRange(loop.Pos(), source, m.Key())
 		return true
 	}
@@ -210,7 +269,7 @@ func (c *checker) checkCaptured(step invocation) {
 	literal := step.local.node
 	ast.Inspect(literal, func(n ast.Node) bool {
 		use, ok := n.(*ast.Ident)
-		if !ok || !c.isUnordered(use) || !c.dependsOnOrder(use) {
+		if !ok || c.owners[c.variableOf(use)] == nil || !c.isUnordered(use) || !c.dependsOnOrder(use) {
 			return true
 		}
 		v := c.variableOf(use)

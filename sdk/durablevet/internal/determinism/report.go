@@ -104,6 +104,31 @@ func (c *checker) reportGoroutine(pos token.Pos, operation cause) {
 		"and the job is held: use durable.Start for each call, and then durable.All%s", operation.Name, operation.via())
 }
 
+func (c *checker) reportPlainTask(pos token.Pos, operation cause) {
+	c.report(pos, "task", "%s panics in a plain task: "+
+		"declare the task with durable.Define or durable.Declare%s", operation.Name, operation.via())
+}
+
+func (c *checker) reportDeferred(pos token.Pos, operation cause) {
+	c.report(pos, "defer", "a deferred %s does not run if the job is canceled or times out, and runs too early in "+
+		"a panic: use sdk.WithUndo, durable.CompensateWithKey or sdk.Finally%s", operation.Name, operation.via())
+}
+
+func (c *checker) reportDeadline(pos token.Pos, wait cause) {
+	c.report(pos, "deadline", "%s ignores the deadline of its context: use sdk.JobTimeout on a call, "+
+		"the timeout of Receive or Request, or durable.First with durable.After%s", wait.Name, wait.via())
+}
+
+func (c *checker) reportLateCancel(pos token.Pos) {
+	c.report(pos, "cancel", "Cancel does not compensate a call after its Get: "+
+		"return an error to have the job compensated")
+}
+
+func (c *checker) reportGetAfterCancel(pos token.Pos) {
+	c.report(pos, "cancel", "Get keeps the effect of a canceled call that has succeeded first: "+
+		"handle its result, or remove it to have the call compensated")
+}
+
 func (c *checker) reportOuterVariable(w write, step string) {
 	name := w.variable.Name()
 	if w.field != "" {
@@ -125,7 +150,7 @@ func (c *checker) reportMapRange(pos token.Pos, m ast.Expr, key types.Type) {
 		subject = name
 	}
 	sorted := fmt.Sprintf("slices.SortedFunc(maps.Keys(%s), compare)", name)
-	if basic, ok := key.Underlying().(*types.Basic); ok && basic.Info()&types.IsOrdered != 0 {
+	if basic, ok := underlying(key).(*types.Basic); ok && basic.Info()&types.IsOrdered != 0 {
 		sorted = fmt.Sprintf("slices.Sorted(maps.Keys(%s))", name)
 	}
 	c.report(pos, "map", "a replay ranges over %s in another order, so steps get the results of other items: "+

@@ -18,6 +18,8 @@ type target struct {
 	receiver ast.Expr    // of a method value
 	unbound  bool        // it is a method expression, whose first argument is the receiver
 	factory  *ast.CallExpr
+	result   *summary // if a function of another package has returned it
+	sources  []target // the iterators that it was built from, which run when it does
 }
 
 // call is a call of a function, and not of a builtin or a conversion.
@@ -122,46 +124,67 @@ func (c *checker) resolveObject(object types.Object, depth int) target {
 	return target{}
 }
 
-// resolveResult resolves a conversion, or a call of a function that only returns a literal, which
-// is a common way to build a step.
+// resolveResult resolves a conversion, or a call of a function that returns a function, which is
+// the usual way to build an iterator or a step.
 func (c *checker) resolveResult(e *ast.CallExpr, depth int) target {
 	if c.info.Types[e.Fun].IsType() {
 		return c.resolve(e.Args[0], depth)
 	}
 	factory := c.resolve(e.Fun, depth-1)
-	if factory.local == nil {
-		return target{}
+	t := target{result: c.summaryOf(factory).Result}
+	if factory.local != nil {
+		t = c.returnedBy(factory.local, depth-1)
 	}
-	returns := nodesOf[*ast.ReturnStmt](factory.local)
-	if len(returns) != 1 || len(returns[0].Results) != 1 {
-		return target{}
+	t.name = factory.name
+	if t.local != nil && t.local.isLiteral() && t.local.parent == factory.local {
+		t.factory = e
 	}
-	literal, ok := returns[0].Results[0].(*ast.FuncLit)
-	if !ok {
-		return target{}
+	for _, arg := range e.Args {
+		if isIterator(c.info.TypeOf(arg)) && isIterator(c.info.TypeOf(e)) {
+			t.sources = append(t.sources, c.resolve(arg, depth-1).withSources()...)
+		}
 	}
-	return target{name: factory.name, local: c.byNode[literal], factory: e}
+	return t
 }
 
-// isDurableTask reports whether e is a task that package durable has declared.
-func (c *checker) isDurableTask(e ast.Expr, depth int) bool {
+// returnedBy resolves what f returns last. Earlier returns are mostly for errors and empty inputs.
+func (c *checker) returnedBy(f *function, depth int) target {
+	returns := nodesOf[*ast.ReturnStmt](f)
+	if len(returns) == 0 || len(returns[len(returns)-1].Results) == 0 {
+		return target{}
+	}
+	return c.resolve(returns[len(returns)-1].Results[0], depth)
+}
+
+func (t target) withSources() []target {
+	sources := t.sources
+	t.sources = nil
+	return append([]target{t}, sources...)
+}
+
+// declarationOf returns what is known about the task that e is.
+func (c *checker) declarationOf(e ast.Expr, depth int) (d declaration) {
 	if depth == 0 {
-		return false
+		return d
 	}
 	if v := c.variableOf(e); v != nil {
-		if v.Pkg() != c.pass.Pkg {
-			return c.pass.ImportObjectFact(v, new(durableTask))
+		if v.Pkg() == c.pass.Pkg {
+			return c.declarationOf(c.onlyValue(v), depth-1)
 		}
-		return c.isDurableTask(c.onlyValue(v), depth-1)
+		c.pass.ImportObjectFact(v, &d)
+		return d
 	}
-	k := c.callAt(e)
-	switch {
+	switch k := c.callAt(e); {
 	case k == nil:
-		return false
 	case k.callee.is(sdkPath, "Task.With", "Task.WithChore", "WithUndo"):
-		return c.isDurableTask(k.args[0].expr, depth-1)
+		d = c.declarationOf(k.args[0].expr, depth-1)
+		d.Paired = d.Paired || k.callee.is(sdkPath, "WithUndo")
+	case k.callee.is(sdkPath, "Declare", "NewTask"):
+		d.Role = handled
+	case k.callee.is(durablePath, "Declare", "Define"):
+		d.Role = defined
 	}
-	return k.callee.is(durablePath, "Declare", "Define", "New")
+	return d
 }
 
 // callAt returns the call that e is, or nil.
@@ -233,12 +256,37 @@ func isFunc(t types.Type) bool {
 	return hasUnderlying[*types.Signature](t)
 }
 
+// isIterator reports whether t has the form of iter.Seq or iter.Seq2.
+func isIterator(t types.Type) bool {
+	if !isFunc(t) {
+		return false
+	}
+	signature := underlying(t).(*types.Signature)
+	return signature.Results().Len() == 0 && signature.Params().Len() == 1 && isFunc(signature.Params().At(0).Type())
+}
+
 func hasUnderlying[T types.Type](t types.Type) bool {
 	if t == nil {
 		return false
 	}
-	_, ok := t.Underlying().(T)
+	_, ok := underlying(t).(T)
 	return ok
+}
+
+// underlying is like t.Underlying, but takes a type parameter for the first type that it allows.
+// Where code ranges over a value or calls it, the compiler has checked that the others are alike.
+func underlying(t types.Type) types.Type {
+	switch u := t.Underlying().(type) {
+	case *types.Union:
+		return underlying(u.Term(0).Type())
+	case *types.Interface:
+		for embedded := range u.EmbeddedTypes() {
+			if first := underlying(embedded); !types.IsInterface(first) {
+				return first
+			}
+		}
+	}
+	return t.Underlying()
 }
 
 // takes reports whether a function has a parameter or a receiver of the named type.

@@ -1,9 +1,7 @@
 package determinism
 
 import (
-	"fmt"
 	"go/ast"
-	"go/constant"
 	"go/types"
 	"slices"
 )
@@ -15,6 +13,7 @@ const (
 	called  role = 1 << iota // as part of its caller
 	stepped                  // as a step
 	defined                  // as the body of a durable function
+	handled                  // as the handler of a plain task
 	spawned                  // on another goroutine
 )
 
@@ -49,19 +48,31 @@ func (c *checker) appendInvocations(all []invocation, k *call) []invocation {
 	if _, ok := c.parents[k.expr].(*ast.GoStmt); ok {
 		own = spawned
 	}
-	all = append(all, invocation{target: k.callee, role: own, call: k, at: k.expr, args: k.args})
+	all = invocation{target: k.callee, role: own, call: k, at: k.expr, args: k.args}.appendTo(all)
 	callee := c.summaryOf(k.callee)
 	for _, arg := range k.args {
 		roles := callee.param(arg.slot).Role.under(own)
-		if arg.slot == 1 && k.callee.is(sdkPath, "Task.Bind") && c.isDurableTask(k.args[0].expr, maxAliases) {
-			roles = defined
+		if arg.slot == 1 && k.callee.is(sdkPath, "Task.Bind") {
+			roles = c.declarationOf(k.args[0].expr, maxAliases).Role
+		}
+		if roles&defined != 0 {
+			roles &^= handled // the callee declares either kind, so the caller may well be right
 		}
 		for r := called; r <= roles; r <<= 1 {
 			if roles&r != 0 {
 				t := c.resolve(arg.expr, maxAliases)
-				all = append(all, invocation{target: t, role: r, call: k, at: arg.expr, args: t.boundArguments()})
+				all = invocation{target: t, role: r, call: k, at: arg.expr, args: t.boundArguments()}.appendTo(all)
 			}
 		}
+	}
+	return all
+}
+
+// appendTo appends i, and the invocations of the iterators that it reads from.
+func (i invocation) appendTo(all []invocation) []invocation {
+	all = append(all, i)
+	for _, source := range i.sources {
+		all = append(all, invocation{target: source, role: i.role, call: i.call, at: i.at})
 	}
 	return all
 }
@@ -93,6 +104,7 @@ func (c *checker) findRoles(f *function) (changed bool) {
 		}
 		if i.local != nil {
 			i.local.isStep = i.local.isStep || i.role == stepped
+			i.local.isHandler = i.local.isHandler || i.role == handled
 			i.local.isDefined = i.local.isDefined || i.role == defined
 		}
 		if i.local != nil && i.local.isLiteral() {
@@ -114,19 +126,25 @@ func (c *checker) findRoles(f *function) (changed bool) {
 
 func (c *checker) inheritOperation(f *function, i invocation) (changed bool) {
 	callee := c.summaryOf(i.target)
-	if callee.Operation == nil {
-		return false
-	}
 	if callee.Records && !f.summary.Records {
 		f.summary.Records = true
 		changed = true
 	}
-	operation := c.through(i, *callee.Operation)
-	if f.summary.Operation == nil || len(operation.Path) < len(f.summary.Operation.Path) {
-		f.summary.Operation = &operation
-		changed = true
+	changed = c.inherit(&f.summary.Work, i, callee.Work) || changed
+	return c.inherit(&f.summary.Operation, i, callee.Operation) || changed
+}
+
+// inherit stores a cause of an invoked function, if it has one, unless a shorter path is known.
+func (c *checker) inherit(known **cause, i invocation, of *cause) (changed bool) {
+	if of == nil {
+		return false
 	}
-	return changed
+	found := c.through(i, *of)
+	if *known != nil && len((*known).Path) <= len(found.Path) {
+		return false
+	}
+	*known = &found
+	return true
 }
 
 // through returns a cause of an invoked function as its invoker sees it.
@@ -137,40 +155,4 @@ func (c *checker) through(i invocation, of cause) cause {
 		of.Path = slices.Concat([]string{i.name}, of.Path)
 	}
 	return of
-}
-
-// checkPlacement reports the operations that f runs inside a step, or on another goroutine.
-func (c *checker) checkPlacement(f *function) {
-	for _, i := range c.invocations(f) {
-		if i.role != stepped && i.role != spawned {
-			continue
-		}
-		// In a literal, the operation itself is the best place for the report.
-		places := []invocation{i}
-		if i.local != nil && i.local.isIn(f) && i.local != f {
-			places = slices.DeleteFunc(c.invocations(i.local), func(inner invocation) bool { return !inner.runsNow() })
-		}
-		for _, place := range places {
-			operation := c.summaryOf(place.target).Operation
-			if operation == nil {
-				continue
-			}
-			if i.role == stepped {
-				c.reportNested(place.at.Pos(), c.stepName(i.call), c.through(place, *operation))
-			} else {
-				c.reportGoroutine(place.at.Pos(), c.through(place, *operation))
-			}
-		}
-	}
-}
-
-// stepName describes the step that a call runs.
-func (c *checker) stepName(k *call) string {
-	if !k.callee.is(durablePath, "Step", "StepWith") || len(k.expr.Args) < 2 {
-		return "the step of " + k.callee.name
-	}
-	if name := c.info.Types[k.expr.Args[1]].Value; name != nil {
-		return fmt.Sprintf("step %q", constant.StringVal(name))
-	}
-	return "the step"
 }

@@ -3,6 +3,7 @@ package flows
 
 import (
 	"context"
+	"time"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/durable"
@@ -18,4 +19,18 @@ func Use(ctx context.Context, v any) {
 		Effect(v)
 		return 0, nil
 	})
+}
+
+var Charge = sdk.WithUndo(sdk.Declare[int, int]("charge"), sdk.Declare[sdk.Undo[int, int], int]("refund"))
+
+// Pause waits with a context that it derives from its own.
+func Pause(ctx context.Context) {
+	inner, cancel := context.WithCancel(ctx)
+	defer cancel()
+	durable.Sleep(inner, time.Hour)
+}
+
+// Handler returns a function that needs a durable function's context.
+func Handler() sdk.Func[int, int] {
+	return func(ctx context.Context, n int) (int, error) { return durable.Call(ctx, Charge, n) }
 }

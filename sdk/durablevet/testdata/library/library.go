@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"iter"
 	"net/http"
 	"os"
 	"time"
@@ -49,4 +50,25 @@ func Do(ctx context.Context, name string, fn func() error) error {
 
 func Define(name string, body func() string) *sdk.Task[int, string] {
 	return durable.Define(name, func(context.Context, int) (string, error) { return body(), nil })
+}
+
+func Pages() iter.Seq[error] {
+	return func(yield func(error) bool) {
+		_, err := http.Get("")
+		yield(err)
+	}
+}
+
+func Polls() iter.Seq[int] {
+	return func(yield func(int) bool) {
+		time.Sleep(time.Millisecond)
+		yield(1)
+	}
+}
+
+func NewTask(name string, handler func(context.Context)) *sdk.Task[int, int] {
+	return sdk.NewTask(name, func(ctx context.Context, _ int) (int, error) {
+		handler(ctx)
+		return 0, nil
+	})
 }

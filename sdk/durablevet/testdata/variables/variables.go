@@ -30,7 +30,7 @@ func lost(ctx C, data []byte) (result int) {
 	seen := map[string]bool{}
 	var decoded, a, b, c orders.Order
 	var deferred int
-	defer func() { flows.Use(ctx, deferred) }()
+	defer func() { flows.Use(ctx, deferred) }() // want `a deferred durable.Step`
 	library.Do(ctx, "write", func() error {
 		status = "paid"                       // want `so status keeps`
 		seen["a"] = true                      // want `so seen keeps`
@@ -145,7 +145,7 @@ func shared(c *cache) {
 }
 
 func synchronized(ctx C, c *cache) error {
-	defer func() { flows.Use(ctx, c.hits) }()
+	defer func() { flows.Use(ctx, c.hits) }() // want `a deferred durable.Step`
 	return library.Do(ctx, "count", func() error {
 		c.hits++
 		return nil
