@@ -168,6 +168,7 @@ func (features) JobEnded(t *txn.Tx, j *job.Job) {
 			manage.IndexStuck(t, j)
 		}
 		compensation.JobEnded(t, j)
+		journal.CompensationEnded(t, j)
 	}
 	if t.Notifies(j, "parent job") {
 		manage.IndexFailedChild(t, j)
@@ -328,6 +329,7 @@ func (features) EndUndone(t *txn.Tx, j *job.Job) {
 // JobPurged is called before a finished job and all of its data are removed.
 func (features) JobPurged(t *txn.Tx, j *job.Job) {
 	compensation.JobPurged(t, j)
+	journal.JobPurged(t, j)
 	if j.HasRetriedMembers(t) {
 		familyIdle(t, j) // Nothing is left that could hold the key for them.
 	}

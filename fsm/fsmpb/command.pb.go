@@ -4815,6 +4815,8 @@ type FailTask struct {
 	MaxAttempts   uint32         `protobuf:"varint,39,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`       // as in apiv1.Failure; from version 7
 	Begun         *BegunStep     `protobuf:"bytes,54,opt,name=begun,proto3" json:"begun,omitempty"`                                       // from version 8
 	UnreachableMs int64          `protobuf:"varint,40,opt,name=unreachable_ms,json=unreachableMs,proto3" json:"unreachable_ms,omitempty"` // as in apiv1.Failure; from version 11
+	NoEffect      bool           `protobuf:"varint,41,opt,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"`                // as in apiv1.Failure; from version 12
+	Returned      []uint64       `protobuf:"varint,55,rep,packed,name=returned,proto3" json:"returned,omitempty"`                         // likewise
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4968,6 +4970,20 @@ func (x *FailTask) GetUnreachableMs() int64 {
 	return 0
 }
 
+func (x *FailTask) GetNoEffect() bool {
+	if x != nil {
+		return x.NoEffect
+	}
+	return false
+}
+
+func (x *FailTask) GetReturned() []uint64 {
+	if x != nil {
+		return x.Returned
+	}
+	return nil
+}
+
 type Error struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Type          string                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`       // Go type name, at most 255 bytes
@@ -4975,6 +4991,7 @@ type Error struct {
 	Stack         string                 `protobuf:"bytes,3,opt,name=stack,proto3" json:"stack,omitempty"`     // at most 16 KiB
 	Details       string                 `protobuf:"bytes,4,opt,name=details,proto3" json:"details,omitempty"` // the fields of a declared error, as JSON of at most 4 KiB; from version 6
 	Cause         string                 `protobuf:"bytes,5,opt,name=cause,proto3" json:"cause,omitempty"`     // the type of the error that failed a child job; never proposed
+	Chain         []byte                 `protobuf:"bytes,6,opt,name=chain,proto3" json:"chain,omitempty"`     // as in apiv1.TaskError; from version 12
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5042,6 +5059,13 @@ func (x *Error) GetCause() string {
 		return x.Cause
 	}
 	return ""
+}
+
+func (x *Error) GetChain() []byte {
+	if x != nil {
+		return x.Chain
+	}
+	return nil
 }
 
 // ReleaseTask requeues a task. The lease does not count as an attempt.
@@ -6429,6 +6453,10 @@ type WriteJournal struct {
 	StepTimeoutMs int64          `protobuf:"varint,16,opt,name=step_timeout_ms,json=stepTimeoutMs,proto3" json:"step_timeout_ms,omitempty"`
 	SignalWindow  uint32         `protobuf:"varint,17,opt,name=signal_window,json=signalWindow,proto3" json:"signal_window,omitempty"` // from version 8
 	Compensate    []uint64       `protobuf:"varint,18,rep,packed,name=compensate,proto3" json:"compensate,omitempty"`                  // from version 10
+	// From version 12:
+	Spent         []uint64 `protobuf:"varint,19,rep,packed,name=spent,proto3" json:"spent,omitempty"`
+	Commit        uint64   `protobuf:"varint,20,opt,name=commit,proto3" json:"commit,omitempty"`
+	Final         []uint64 `protobuf:"varint,21,rep,packed,name=final,proto3" json:"final,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6589,6 +6617,27 @@ func (x *WriteJournal) GetCompensate() []uint64 {
 	return nil
 }
 
+func (x *WriteJournal) GetSpent() []uint64 {
+	if x != nil {
+		return x.Spent
+	}
+	return nil
+}
+
+func (x *WriteJournal) GetCommit() uint64 {
+	if x != nil {
+		return x.Commit
+	}
+	return 0
+}
+
+func (x *WriteJournal) GetFinal() []uint64 {
+	if x != nil {
+		return x.Final
+	}
+	return nil
+}
+
 type JournalRecord struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Kind       uint32                 `protobuf:"varint,1,opt,name=kind,proto3" json:"kind,omitempty"` // a job.EntryKind
@@ -6610,6 +6659,7 @@ type JournalRecord struct {
 	Request       []byte `protobuf:"bytes,16,opt,name=request,proto3" json:"request,omitempty"`
 	SignalOrder   uint64 `protobuf:"varint,17,opt,name=signal_order,json=signalOrder,proto3" json:"signal_order,omitempty"` // from version 8
 	Question      []byte `protobuf:"bytes,18,opt,name=question,proto3" json:"question,omitempty"`                           // from version 9
+	NoEffect      bool   `protobuf:"varint,19,opt,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"`          // from version 12
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6768,6 +6818,13 @@ func (x *JournalRecord) GetQuestion() []byte {
 		return x.Question
 	}
 	return nil
+}
+
+func (x *JournalRecord) GetNoEffect() bool {
+	if x != nil {
+		return x.NoEffect
+	}
+	return false
 }
 
 // JournalCut is the entry from which a function runs again.
@@ -8691,7 +8748,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
 	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\x12\x18\n" +
-	"\aresults\x18\x04 \x03(\fR\aresults\"\xd6\x04\n" +
+	"\aresults\x18\x04 \x03(\fR\aresults\"\x8f\x05\n" +
 	"\bFailTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
@@ -8709,13 +8766,16 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\aheld_at\x185 \x01(\x04R\x06heldAt\x12!\n" +
 	"\fmax_attempts\x18' \x01(\rR\vmaxAttempts\x12/\n" +
 	"\x05begun\x186 \x01(\v2\x19.fanfold.fsm.v1.BegunStepR\x05begun\x12%\n" +
-	"\x0eunreachable_ms\x18( \x01(\x03R\runreachableMs\"{\n" +
+	"\x0eunreachable_ms\x18( \x01(\x03R\runreachableMs\x12\x1b\n" +
+	"\tno_effect\x18) \x01(\bR\bnoEffect\x12\x1a\n" +
+	"\breturned\x187 \x03(\x04R\breturned\"\x91\x01\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x01(\tR\x05stack\x12\x18\n" +
 	"\adetails\x18\x04 \x01(\tR\adetails\x12\x14\n" +
-	"\x05cause\x18\x05 \x01(\tR\x05cause\"\x98\x02\n" +
+	"\x05cause\x18\x05 \x01(\tR\x05cause\x12\x14\n" +
+	"\x05chain\x18\x06 \x01(\fR\x05chain\"\x98\x02\n" +
 	"\vReleaseTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
@@ -8841,7 +8901,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12\x10\n" +
 	"\x03seq\x18\x06 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04data\x18\a \x01(\fR\x04data\x12\x14\n" +
-	"\x05owner\x18\b \x01(\x04R\x05owner\"\x94\x05\n" +
+	"\x05owner\x18\b \x01(\x04R\x05owner\"\xd8\x05\n" +
 	"\fWriteJournal\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
@@ -8866,7 +8926,10 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\rsignal_window\x18\x11 \x01(\rR\fsignalWindow\x12\x1e\n" +
 	"\n" +
 	"compensate\x18\x12 \x03(\x04R\n" +
-	"compensate\"\x91\x04\n" +
+	"compensate\x12\x14\n" +
+	"\x05spent\x18\x13 \x03(\x04R\x05spent\x12\x16\n" +
+	"\x06commit\x18\x14 \x01(\x04R\x06commit\x12\x14\n" +
+	"\x05final\x18\x15 \x03(\x04R\x05final\"\xae\x04\n" +
 	"\rJournalRecord\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
@@ -8888,7 +8951,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05retry\x18\x0f \x01(\fR\x05retry\x12\x18\n" +
 	"\arequest\x18\x10 \x01(\fR\arequest\x12!\n" +
 	"\fsignal_order\x18\x11 \x01(\x04R\vsignalOrder\x12\x1a\n" +
-	"\bquestion\x18\x12 \x01(\fR\bquestion\"P\n" +
+	"\bquestion\x18\x12 \x01(\fR\bquestion\x12\x1b\n" +
+	"\tno_effect\x18\x13 \x01(\bR\bnoEffect\"P\n" +
 	"\n" +
 	"JournalCut\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\tR\x04step\x12\x18\n" +

@@ -40,6 +40,7 @@ type taskError struct {
 	Message      string `json:"message"`
 	Stack        string `json:"stack"`
 	Permanent    bool   `json:"permanent"`
+	NoEffect     bool   `json:"noEffect"`
 	RetryAfterMS int64  `json:"retryAfterMs"`
 
 	Details json.RawMessage `json:"details"`
@@ -175,7 +176,8 @@ func (r *reporter) translate(ctx context.Context, o outcome) (*apiv1.Report, err
 	switch e := o.Error; {
 	case e != nil:
 		report.Outcome = &apiv1.Report_Failure{Failure: &apiv1.Failure{
-			Permanent: e.Permanent, RetryAfterMs: e.RetryAfterMS, Timeout: e.Type == errorTimeout,
+			Permanent: e.Permanent || e.NoEffect, NoEffect: e.NoEffect,
+			RetryAfterMs: e.RetryAfterMS, Timeout: e.Type == errorTimeout,
 			Error: &apiv1.TaskError{Type: cmp.Or(e.Type, "Error"), Message: e.Message, Stack: e.Stack, Details: string(e.Details)},
 		}}
 	case o.Release:

@@ -68,7 +68,9 @@ func rootCause(t *txn.Tx, c *job.Job) *fsmpb.Error {
 		}
 	}
 	// An error has a cause only from VersionErrorDetails on. It stands in for a child that was purged.
-	return &fsmpb.Error{Type: cmp.Or(e.GetCause(), e.GetType()), Message: e.GetMessage(), Details: e.GetDetails()}
+	return &fsmpb.Error{
+		Type: cmp.Or(e.GetCause(), e.GetType()), Message: e.GetMessage(), Details: e.GetDetails(), Chain: e.GetChain(),
+	}
 }
 
 // describeEnd describes the end of a child that did not succeed, for the error of its parent.

@@ -303,6 +303,7 @@ func (p *progress) addLost(why string) {
 
 // finishChildren ends the step when the outcomes of all its child jobs are known.
 func finishChildren(t *txn.Tx, by *job.Job, i uint32, p progress) {
+	p.reverted = p.reverted || p.started == 0 // it stands for a spent compensation; see addFunction
 	p.lostReported = p.lostReported || (p.lost > 0 && p.stuck == 0)
 	setProgress(t, by.Ref(i), p)
 	failed := p.stuck + p.lost

@@ -296,6 +296,9 @@ func markStep(t *txn.Tx, j *job.Job, u *job.Compensation, n uint32) {
 		uncertaineffect.Compensated(t, j, n)
 	}
 	if u.UncertainOnly && keepsResult(t, j, n) {
+		if j.Plan.Steps[n].Step.Function() {
+			markReverted(t, j.Ref(n))
+		}
 		return
 	}
 	workflow.MarkCompensated(t, j, u, n)

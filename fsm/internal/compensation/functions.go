@@ -25,6 +25,9 @@ func addFunction(
 ) ([]string, *job.CompensationPage, error) {
 	ref := j.Ref(i)
 	h := job.ReadJournal(t, ref)
+	if h.Reverted {
+		return last, nil, nil
+	}
 	left := h.Undoable + uint64(len(h.Running))
 	from := h.Count
 	if of.from != nil && of.from.Step == i {
@@ -44,9 +47,15 @@ func addFunction(
 			return last, of.pageAt(i, n), nil
 		}
 		name := fmt.Sprintf("%s/%.30s.%d", functionPrefix(j, i), stepLabel(e.Name), n)
-		if e.Kind == job.EntryCall {
+		if e.Kind == job.EntryCall || e.Spent {
+			// A spent compensation becomes a step without work. The function still counts as compensated
+			// then, so a retry does not use the key that it has voided.
+			children := "[]"
+			if !e.Spent {
+				children = `["` + e.Child.String() + `"]`
+			}
 			doc.open()
-			doc.WriteString(`["` + e.Child.String() + `"]`)
+			doc.WriteString(children)
 			queue := j.Plan.Steps[i].Step.Options.Queue
 			b.Compensate(name, dag.Step{Task: name, Input: doc.last(), After: last, Options: dag.Options{Queue: queue}})
 		} else if err := addRegistered(t, j, e, name, b, doc, last); err != nil {

@@ -14,9 +14,9 @@ import (
 
 // leftBehind returns the scope of those tasks, and whether there are any.
 func leftBehind(t *txn.Tx, j *job.Job) (s scope, found bool) {
-	for _, i := range j.Plan.UndoUncertain {
+	add := func(i uint32) {
 		if !uncertaineffect.LeftBehind(t, j, i) {
-			continue
+			return
 		}
 		if !found {
 			s = scope{steps: make([]bool, len(j.Steps)), uncertainOnly: true}
@@ -24,7 +24,21 @@ func leftBehind(t *txn.Tx, j *job.Job) (s scope, found bool) {
 		}
 		s.steps[i] = true
 	}
+	for _, i := range j.Plan.UndoUncertain {
+		add(i)
+	}
+	for _, i := range j.Plan.Graph.FunctionSteps() {
+		add(uint32(i))
+	}
 	return s, found
+}
+
+// markReverted keeps a caught function from being compensated again. Marking its step would make a
+// retry repeat the steps that have handled its failure.
+func markReverted(t *txn.Tx, function record.TaskRef) {
+	h := job.ReadJournal(t, function)
+	h.Reverted = true
+	t.Set(job.KeyJournal(function), h.Encode())
 }
 
 // keepsResult reports whether a step still has a result, or successful items, once its uncertain

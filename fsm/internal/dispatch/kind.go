@@ -32,6 +32,7 @@ type Kind struct {
 	// The remaining fields are not stored.
 
 	sessions uint64   // open sessions that offer it
+	older    uint64   // those of them for which Session.HasOlderSDK is true
 	limits   []*Limit // limits of scope TASK, by ID
 	queues   []uint32 // queues that have a class of this kind, ascending
 
@@ -106,6 +107,9 @@ func DecodeKind(id uint32, b []byte) *Kind {
 
 // SessionCount returns the number of open sessions that offer the kind.
 func (k *Kind) SessionCount() uint64 { return k.sessions }
+
+// HasOlderWorkers reports whether a session for which Session.HasOlderSDK is true offers the kind.
+func (k *Kind) HasOlderWorkers() bool { return k.older > 0 }
 
 // addRunning changes the number of the kind's leases that a slot group holds.
 func (k *Kind) addRunning(g *SlotGroup, delta int) {

@@ -82,6 +82,16 @@ func (s *Session) Resting() bool { return !s.Live() || s.host.Closed() }
 // OffersKind reports whether the worker has registered a task kind, regardless of version.
 func (s *Session) OffersKind(kind uint32) bool { return s.kindIDs[kind] }
 
+// RulesLabel is the label by which a Go worker says that it knows job.Step.V12Rules. Unlike a field
+// of its own, a label is also stored for a session that was opened before the upgrade.
+const RulesLabel = "fanfold.rules"
+
+// HasOlderSDK reports whether the worker has a Go SDK that lacks those rules. Only Go workers give
+// the types of their tasks.
+func (s *Session) HasOlderSDK() bool {
+	return len(s.Kinds) > 0 && s.Kinds[0].Types != "" && s.Labels[RulesLabel] == ""
+}
+
 // SetAnnounced records that the worker has announced itself, and whether it wants crash isolation.
 func (s *Session) SetAnnounced(isolate bool) { s.Announced, s.isolate = true, isolate }
 
@@ -187,6 +197,9 @@ func (d *Dispatcher) attach(s *Session) {
 	for _, k := range s.Kinds {
 		kd := d.names.EnsureKind(s.Namespace, k.Name)
 		kd.sessions++
+		if s.HasOlderSDK() {
+			kd.older++
+		}
 		s.kindIDs[kd.ID] = true
 	}
 	for _, g := range s.Slots {
@@ -207,7 +220,11 @@ func (d *Dispatcher) attach(s *Session) {
 func (d *Dispatcher) RemoveSession(s *Session) {
 	d.records.Del(record.KeySession(s.ID))
 	for _, k := range s.Kinds {
-		d.names.EnsureKind(s.Namespace, k.Name).sessions--
+		kd := d.names.EnsureKind(s.Namespace, k.Name)
+		kd.sessions--
+		if s.HasOlderSDK() {
+			kd.older--
+		}
 	}
 	for _, g := range s.Slots {
 		q := d.names.Queues[g.Queue]

@@ -82,9 +82,13 @@ func (a *Attempt) Encode() []byte {
 		e.Str(a.Err.GetMessage())
 		e.Str(a.Err.GetStack())
 	}
-	if a.Err.GetDetails() != "" || a.Err.GetCause() != "" { // from VersionErrorDetails
+	chain := a.Err.GetChain()
+	if a.Err.GetDetails() != "" || a.Err.GetCause() != "" || len(chain) > 0 { // from VersionErrorDetails
 		e.Str(a.Err.GetDetails())
 		e.Str(a.Err.GetCause())
+	}
+	if len(chain) > 0 {
+		e.Bytes(chain)
 	}
 	return e
 }
@@ -97,6 +101,9 @@ func DecodeAttempt(b []byte) *Attempt {
 		if len(d.Rest) > 0 {
 			a.Err.Details, a.Err.Cause = d.Str(), d.Str()
 		}
+		if len(d.Rest) > 0 {
+			a.Err.Chain = []byte(d.Str())
+		}
 	}
 	d.End()
 	return a
@@ -107,6 +114,8 @@ const (
 	// task may have 10,000 attempts with 20 KiB of error each, and the original and the recent
 	// errors are enough for a diagnosis.
 	AttemptsKept = 32
+	// MaxErrorChain limits fsmpb.Error.Chain, in bytes.
+	MaxErrorChain = 128
 	// StepErrorNumber is the attempt number under which an error is stored that belongs to no
 	// attempt, such as an invalid input list of a map or a job timeout. It sorts after all
 	// attempts.

@@ -72,6 +72,9 @@ type Step struct {
 	Waiting uint32 // dependencies that are not done
 	StepHistory
 	Place Place
+	// V12Rules selects the Go SDK's rules of meta.VersionStepRules for the step's sub-steps or
+	// journal. See txn.Tx.GetsV12Rules.
+	V12Rules bool
 }
 
 // Ref returns the reference to a step, which for a plain step is also that to its task.

@@ -94,6 +94,23 @@ type Journal struct {
 	// KeysReused is set if a rewind has removed steps that may have run under the present keys. Like
 	// Gaps, it is zero before meta.VersionRepair.
 	KeysReused bool
+
+	// The other fields are zero before meta.VersionCommit.
+
+	// Committed is how many entries precede the function's latest commit. A retry keeps them.
+	Committed uint64
+	// Returned has the failed entries whose errors the function has returned, until it is retried.
+	Returned []uint64
+	// Reverted is set once a function whose failure its job has caught is compensated.
+	Reverted bool
+}
+
+// Lenient reports whether the run was recorded by a function that tolerates deviations, as those of
+// durable.New did until release 0.9. Before its first write, only a failing step can show that: a
+// strict function also reports it as begun.
+func (h *Journal) Lenient() bool {
+	hasWritten := h.Fence != record.Fence{}
+	return !h.Strict && (hasWritten || (h.Failing != nil && h.Begun == nil))
 }
 
 // StepID identifies a step of a function within a run.
@@ -162,6 +179,9 @@ const (
 	sectionCompensatesLate = 11
 	sectionGaps            = 12
 	sectionKeysReused      = 13
+	sectionCommitted       = 14
+	sectionReturned        = 15
+	sectionReverted        = 16
 )
 
 // MaxBytes returns the limit on Bytes. A strict function holds at MaxJournalBytes, before it runs a
@@ -268,6 +288,17 @@ func (h *Journal) Encode() []byte {
 	if h.KeysReused {
 		e.Byte(sectionKeysReused)
 	}
+	if h.Committed > 0 {
+		e.Byte(sectionCommitted)
+		e.Uint(h.Committed)
+	}
+	if len(h.Returned) > 0 {
+		e.Byte(sectionReturned)
+		e.Uints(h.Returned)
+	}
+	if h.Reverted {
+		e.Byte(sectionReverted)
+	}
 	return e
 }
 
@@ -317,6 +348,12 @@ func DecodeJournal(b []byte) *Journal {
 			h.Gaps = d.Uints()
 		case sectionKeysReused:
 			h.KeysReused = true
+		case sectionCommitted:
+			h.Committed = d.Uint()
+		case sectionReturned:
+			h.Returned = d.Uints()
+		case sectionReverted:
+			h.Reverted = true
 		case sectionSignalWindow:
 			h.SignalWindow = d.U32()
 		default:

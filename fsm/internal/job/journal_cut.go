@@ -45,5 +45,5 @@ func (h *Journal) FirstUndoable(r Reader, ref record.TaskRef) uint64 {
 			first = min(first, cmp.Or(e.Undoes, n))
 		}
 	}
-	return first
+	return max(first, h.Committed+1)
 }

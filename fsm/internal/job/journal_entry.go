@@ -84,19 +84,28 @@ type Entry struct {
 	// KeyGeneration is one more than the generation of a failed step's idempotency key, which a retry
 	// may since have left behind.
 	KeyGeneration uint32
+
+	// These two are false before meta.VersionCommit.
+	Final bool // its function has committed it, so it is not Undoable
+	Spent bool // EntryCompensation: it must not run, because it has, or its step was rejected
 }
 
-// The bits of a stored entry's flags. The last announces a further field.
+// The bits of a stored entry's flags. entryKeyGeneration and entryChain announce further fields.
 const (
 	entryCopied = 1 << iota
 	entryKept
 	entrySkippable
 	entryNoEffect
 	entryKeyGeneration
+	entryChain
+	entryFinal
+	entrySpent
 )
 
 func (x *Entry) flags() (flags byte) {
-	for bit, set := range [...]bool{x.Copied, x.Kept, x.Skippable, x.NoEffect, x.KeyGeneration != 0} {
+	hasChain := len(x.Err.GetChain()) > 0
+	all := [...]bool{x.Copied, x.Kept, x.Skippable, x.NoEffect, x.KeyGeneration != 0, hasChain, x.Final, x.Spent}
+	for bit, set := range all {
 		if set {
 			flags |= 1 << bit
 		}
@@ -113,6 +122,11 @@ func (x *Entry) decodeFlags(d *record.Decoder) {
 	if flags&entryKeyGeneration != 0 {
 		x.KeyGeneration = d.U32()
 	}
+	if flags&entryChain != 0 && x.Err != nil {
+		x.Err.Chain = []byte(d.Str())
+	}
+	x.Final = flags&entryFinal != 0
+	x.Spent = flags&entrySpent != 0
 }
 
 // QuestionID distinguishes a question from earlier ones that had the same entry number before a
@@ -151,6 +165,9 @@ const (
 // RetriedIfLast reports whether a retry of the job removes the entry from the end of its journal. A
 // wait that was interrupted thus starts again, and so does its timeout.
 func (x *Entry) RetriedIfLast() bool {
+	if x.Final {
+		return false
+	}
 	switch x.Kind {
 	case EntrySignal, EntryReply:
 		return !x.Finished() || x.Err.GetType() == ErrorWaitTimeout
@@ -230,6 +247,9 @@ func (x *Entry) Encode() []byte {
 	if x.KeyGeneration != 0 {
 		e.Uint(uint64(x.KeyGeneration))
 	}
+	if chain := x.Err.GetChain(); len(chain) > 0 {
+		e.Bytes(chain)
+	}
 	if x.Direct {
 		e.Bool(true)
 	}
@@ -273,7 +293,7 @@ func DecodeEntry(b []byte) *Entry {
 	if len(d.Rest) > 0 && !d.Bad {
 		x.TookMS = d.Int()
 		x.decodeFlags(d)
-		x.Undoable = x.Undoable && !x.Copied
+		x.Undoable = x.Undoable && !x.Copied && !x.Final
 	}
 	if len(d.Rest) > 0 && !d.Bad && x.Kind != EntryCall {
 		x.Direct = d.Bool()

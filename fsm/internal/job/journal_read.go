@@ -39,6 +39,9 @@ type Excerpt struct {
 	Signals        []BufferedSignal // see Journal.SignalWindow
 
 	HasReceipts, Resend, MessageWaited bool // see Messages
+
+	Lenient   bool   // see Journal.Lenient
+	Committed uint64 // see Journal.Committed
 }
 
 // BufferedSignal is a signal in a job's inbox.
@@ -66,6 +69,8 @@ func ReadExcerpt(r Reader, step record.TaskRef, h *Journal, inMemory bool) *Exce
 	}
 	h = h.ForWorker(r, step)
 	x := &Excerpt{ID: h.ID, Count: h.Count, Run: h.Run, Running: h.Running, Begun: h.BegunStep()}
+	x.Lenient = h.Lenient()
+	x.Committed = h.Committed
 	h.Messages.addTo(x)
 	whole, wanted, size := h.Count <= shortJournal && !inMemory, h.Awaited, 0
 	if whole {
@@ -184,7 +189,7 @@ func (j *Job) NeedsCompensation(r Reader) bool {
 	for i := range j.Steps {
 		switch s := j.Plan.Graph.Step(dag.StepID(i)); {
 		case s.Function():
-			if h := ReadJournal(r, j.Ref(uint32(i))); h.Undoable > 0 {
+			if h := ReadJournal(r, j.Ref(uint32(i))); h.Undoable > 0 && !h.Reverted {
 				return true
 			}
 		case s.Compensable():

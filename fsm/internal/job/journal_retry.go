@@ -1,8 +1,8 @@
 package job
 
 // Uncompensated returns how many entries of a compensated function come before the first one whose
-// effect was compensated. A retry keeps those. entry reads an entry, and reverted reports whether
-// the job of a successful call was compensated or is gone.
+// effect was compensated. A retry keeps those, and all that are committed. entry reads an entry,
+// and reverted reports whether the job of a successful call was compensated or is gone.
 func (h *Journal) Uncompensated(entry func(n uint64) *Entry, reverted func(n uint64) bool) (keep uint64) {
 	keep = h.Count
 	for n, left := h.Count, h.Undoable; n > 0 && left > 0; n-- {
@@ -11,7 +11,7 @@ func (h *Journal) Uncompensated(entry func(n uint64) *Entry, reverted func(n uin
 			left--
 		}
 		switch {
-		case e.Copied:
+		case e.Copied, e.Final:
 		case e.Kind == EntryCompensation && e.Undoes > 0:
 			keep = min(keep, e.Undoes-1)
 		case e.Kind == EntryCompensation:
@@ -20,8 +20,5 @@ func (h *Journal) Uncompensated(entry func(n uint64) *Entry, reverted func(n uin
 			keep = min(keep, n-1)
 		}
 	}
-	if h.Run > 0 {
-		return max(keep, 1) // the input
-	}
-	return keep
+	return max(keep, h.Committed, min(h.Run, 1)) // a later run starts with its input
 }

@@ -42,8 +42,9 @@ const (
 	MarkMayHaveActed // an earlier lease ended in another way
 )
 
-// The history shares a varint with Step.Waiting, which has the low 28 bits.
+// The history shares a varint with Step.Waiting, which has the low 20 bits.
 const (
+	v12RulesBit    = 1 << 20
 	outcomeMarks   = MarkRejected | MarkMayHaveActed
 	outcomeShift   = 19      // moves outcomeMarks to bits 28 and 29
 	placeBit       = 1 << 30 // Step.Place follows
@@ -63,6 +64,9 @@ func (s *Step) encodeWaiting(e *record.Encoder) {
 	if s.Marked(MarkLeftRunning) {
 		n |= leftRunningBit
 	}
+	if s.V12Rules {
+		n |= v12RulesBit
+	}
 	if s.Place.Exists() {
 		e.Uint(n | placeBit)
 		s.Place.encode(e)
@@ -80,6 +84,8 @@ func (s *Step) decodeWaiting(d *record.Decoder) {
 		n &^= placeBit
 		s.Place = decodePlace(d)
 	}
+	s.V12Rules = n&v12RulesBit != 0
+	n &^= v12RulesBit
 	marks := StepMarks(uint8(n >> marksShift))
 	marks |= StepMarks(n>>outcomeShift) & outcomeMarks
 	n &^= uint64(outcomeMarks) << outcomeShift

@@ -115,7 +115,10 @@ func (f function) createChild(h *job.Journal, c call) error {
 
 // JobSettled gives a function the outcome of its child job c, which has ended and is not being
 // compensated.
-func JobSettled(t *txn.Tx, c *job.Job) {
+func JobSettled(t *txn.Tx, c *job.Job) { settle(t, c, true) }
+
+// settle implements JobSettled. With mayWait, a stuck compensation keeps the call running.
+func settle(t *txn.Tx, c *job.Job, mayWait bool) {
 	if len(c.Opts.Parent) == 0 {
 		return
 	}
@@ -124,7 +127,9 @@ func JobSettled(t *txn.Tx, c *job.Job) {
 		return
 	}
 	f := function{t, j, j.Ref(at.Step)}
-	if h := f.header(); h.Runs(at.Shard) && !h.Stopped && !f.task().State.Ended() {
+	h := f.header()
+	isAwaited := h.Runs(at.Shard) && !h.Stopped && !f.task().State.Ended()
+	if isAwaited && !(mayWait && f.awaitsRepair(at.Shard, c)) {
 		f.collect(at.Shard, c)
 	}
 }

@@ -85,7 +85,9 @@ func checkReceipts(c *kernel.Checker, ref record.TaskRef, h *job.Journal) {
 
 // checkRunning checks that the child job of a running call will still report its end.
 func checkRunning(c *kernel.Checker, ref record.TaskRef, e *job.Entry) {
-	if child := job.ReadJob(c.Machine.Stored(), e.Child); child == nil || (child.State.Ended() && !job.Unsettled(c.Machine.Stored(), child.ID)) {
+	disk := c.Machine.Stored()
+	child := job.ReadJob(disk, e.Child)
+	if child == nil || (child.State.Ended() && !job.AwaitsCompensation(disk, child.ID)) {
 		c.Bad("function %s still waits for its child job %s, which has ended", ref, e.Child)
 	}
 }

@@ -23,6 +23,8 @@
 //     once the function has seen the error and recorded another entry, or if the function has
 //     canceled it. A call that was canceled after it had succeeded runs again while it is
 //     compensated (canceled_calls.go).
+//   - A call whose own compensation is stuck keeps running until that is repaired (stuck_calls.go).
+//   - A commit makes entries final: they are never compensated, and a retry keeps them (commit.go).
 //   - A timer or a wait for a signal finishes only while the function waits for it and its job is
 //     not paused (wait.go). A question finishes when it is answered, expires, or is closed or
 //     withdrawn (question.go).

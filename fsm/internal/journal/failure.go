@@ -2,6 +2,7 @@ package journal
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -20,6 +21,7 @@ import (
 // the function.
 func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 	inStep := noteBegun(t, c)
+	noteReturned(t, c)
 	holds := c.HeldAt != 0 && t.Since(meta.VersionHolds)
 	asksToWait := c.Snooze || c.RateLimitedMs > 0
 	waits := asksToWait && !holds && t.Since(meta.VersionHolds)
@@ -57,6 +59,22 @@ func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 		return txn.Answer{Job: ref.Job, State: a.j.State}
 	}
 	return a.failStep(h, c, catch)
+}
+
+// noteReturned stores which errors of its entries a failing function has returned, for a repair.
+func noteReturned(t *txn.Tx, c *fsmpb.FailTask) {
+	if len(c.Returned) == 0 || len(c.Returned) > job.MaxWriteRecords || !t.Since(meta.VersionNoEffect) {
+		return
+	}
+	ref, _, _, l, _ := worker.FindReported(t, c.Session, c.Fence, c.Task)
+	if l == nil || l.Revoked {
+		return
+	}
+	f := function{t, t.Job(ref.Job), ref}
+	if h := f.header(); inRange(c.Returned, h.Count) {
+		h.Returned = slices.Clone(c.Returned)
+		f.save(h)
+	}
 }
 
 // failStep counts a failed attempt of a step, under the step's own policy if it has one.
@@ -134,7 +152,9 @@ func (a attempt) noteRejection(h *job.Journal, n uint64, e *job.Entry) {
 	tk := a.task()
 	triedBefore := h.BegunStep() != nil || tk.Attempts > 0 || tk.Crashes > 0
 	a.noteKeyGeneration(e)
-	if triedBefore || !uncertaineffect.RejectsIn(a.t, e.Err) {
+	stated := e.NoEffect
+	e.NoEffect = false
+	if triedBefore || !uncertaineffect.RejectsIn(a.t, e.Err, stated) {
 		uncertaineffect.StepFailed(a.t, a.j, a.ref, h, n, e)
 		return
 	}

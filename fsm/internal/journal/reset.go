@@ -30,6 +30,7 @@ func (f function) continueAsNew(input job.Value) {
 	*h = job.Journal{ID: f.t.Index, Run: h.Run + 1, Strict: h.Strict}
 	f.append(h, &job.Entry{Kind: job.EntryInput, Name: "input", Occurrence: 1, StartedMS: f.t.Now, FinishedMS: f.t.Now, Value: input})
 	f.save(h)
+	f.j.Steps[f.ref.Step].V12Rules = f.t.GetsV12Rules(f.j, f.ref.Step) // the new run has other keys anyway
 	tk := f.task()
 	tk.Attempts, tk.Crashes = 0, 0
 	payload.DropCheckpoints(f.t, f.ref, tk)
@@ -50,6 +51,10 @@ func (f function) truncate(h *job.Journal, keep uint64, putBack bool) (consumed 
 	removed := func(n uint64) bool { return n > keep }
 	h.Running, h.Queued, h.Awaited = slices.DeleteFunc(h.Running, removed), slices.DeleteFunc(h.Queued, removed), nil
 	h.Gaps = slices.DeleteFunc(h.Gaps, removed)
+	h.Committed = min(h.Committed, keep)
+	if f.t.Since(meta.VersionCommit) {
+		f.rearmCompensations(h)
+	}
 	if putBack && f.t.Since(meta.VersionAccounts) && f.soleReceiver() {
 		return f.deleteLeftover(h, true, cutBudget())
 	}
@@ -176,6 +181,8 @@ func (f function) reopen(h *job.Journal) {
 		f.reopenIfUnhandled(h, n)
 	}
 	slices.Sort(h.Running)
+	h.Returned = nil
+	h.Reverted = false
 	h.ID, h.Awaited, h.AwaitsRoom, h.Stopped, h.Failing = f.t.Index, nil, false, len(h.Running) > 0, nil
 	f.save(h)
 }
@@ -197,7 +204,8 @@ func (f function) reopenIfUnhandled(h *job.Journal, n uint64) {
 		return
 	}
 	e.HandledBy = 0
-	if c := workflow.Child(f.t, f.link(n)); c != nil && e.Err != nil {
+	c := workflow.Child(f.t, f.link(n))
+	if c != nil && (e.Err != nil || f.compensatedBeforeCommit(h, n, e, c)) {
 		f.dropOutcome(h, e)
 		h.Begun = nil // the function may have begun that step because of this failure
 		e.Undoable = c.Plan.Graph.Compensable()

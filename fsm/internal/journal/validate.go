@@ -64,6 +64,11 @@ func (f function) check(h *job.Journal, c *fsmpb.WriteJournal) (*checkedWrite, *
 		return nil, invalid("the write refers to an entry that does not exist")
 	}
 	var r *refusal.Refusal
+	if f.t.Since(meta.VersionCommit) {
+		if r = checkCommit(c, last); r != nil {
+			return nil, r
+		}
+	}
 	if len(c.MoreCases) > 0 && len(c.Await) == 1 && c.Await[0] != 0 && f.t.Since(meta.VersionHolds) {
 		if w.moreCases, r = f.checkCases(h, w, c.MoreCases); r != nil {
 			return nil, r
@@ -112,6 +117,7 @@ func (f function) checkRecord(h *job.Journal, w *checkedWrite, rec *fsmpb.Journa
 		}
 		if rec.Error != nil {
 			e.Err = worker.TruncateError(f.t, rec.Error)
+			e.NoEffect = rec.NoEffect && f.t.Since(meta.VersionNoEffect) // until noteRejection has judged it
 		} else {
 			e.Value, r = f.checkValue(w, rec.Value)
 		}

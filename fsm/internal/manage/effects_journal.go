@@ -34,7 +34,7 @@ func (r *effectsReader) journal(j *job.Job, i uint32, in scope) journalReader {
 		case e.MayAct():
 			f.reversed[n] = ahead
 			ahead = false
-		case e.Kind != job.EntryCompensation || e.Copied || !compensated:
+		case e.Kind != job.EntryCompensation || e.Copied || e.Final || !(compensated || e.Spent):
 		case e.Undoes == 0 || f.reversed[e.Undoes]: // a loop that registers ahead names its last iteration
 			ahead = true
 		default:

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 )
 
@@ -22,7 +23,7 @@ type functionPlan struct {
 	journalReader
 	job.JournalRepair
 	keep     uint64          // how many entries remain after the cut that every retry makes
-	returned map[uint64]bool // the failed entries that the function's error quotes
+	returned map[uint64]bool // the failed entries whose errors the function has returned
 	staying  []uint64        // the handled failures that do not run again
 	// reactedTo is the failed entry after keep whose later steps are taken for a reaction, or 0.
 	reactedTo uint64
@@ -79,13 +80,23 @@ func (f *functionPlan) wasReverted(n uint64) bool {
 	return child == nil || wasCompensated(f.a, child)
 }
 
-// findReturned looks for the failed entries in the function's error. The SDK's error for a step has
-// the step's name, and that for a call the ID of its job. If two steps have failed alike and the error
-// has one of them, that is the later.
+// findReturned finds the failed entries whose errors the function has returned.
 func (f *functionPlan) findReturned() {
+	f.returned = map[uint64]bool{}
+	if !f.a.Since(meta.VersionNoEffect) {
+		f.findQuoted()
+	}
+	for _, n := range f.h.Returned {
+		f.returned[n] = true
+	}
+}
+
+// findQuoted is findReturned for older log entries, which go by the text of the function's error. The
+// SDK's error for a step has the step's name, and that for a call the ID of its job. If two steps
+// have failed alike and the error has one of them, that is the later.
+func (f *functionPlan) findQuoted() {
 	last, _ := job.ReadAttempt(f.a, f.ref, f.j.Steps[f.ref.Step].Tries)
 	text := last.Err.GetMessage()
-	f.returned = map[uint64]bool{}
 	for n := f.h.Count; n > 0 && text != ""; n-- {
 		e := f.entries[n]
 		if e.Err == nil || !e.MayAct() {

@@ -21,7 +21,8 @@ const (
 	Version9 = 9 // commit 0a328aab
 
 	Version10 = 10 // commit 91878987
-	Version11 = 11 // release 0.9
+	Version11 = 11 // commit 8944f46b
+	Version12 = 12
 )
 
 // Version gates, named for what they enable. Code passes one of them to txn.Tx.Since, never a
@@ -165,11 +166,16 @@ const (
 
 	VersionUnreachable  = Version11 // FailTask.unreachable_ms
 	VersionRetryRecheck = Version11 // a retry that waits for a busy worker looks for a free one within seconds
+
+	VersionNoEffect    = Version12 // a worker states a rejection, and no error is judged by its text
+	VersionStepRules   = Version12 // job.Step.V12Rules
+	VersionCommit      = Version12 // WriteJournal.spent, commit and final
+	VersionErrorChains = Version12 // Error.chain
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later
 // version is rejected with record.ErrFormat.
-const Version = Version11
+const Version = Version12
 
 // CheckVersion panics with a record.Fault if this binary does not support cluster version v.
 func CheckVersion(v uint32) {

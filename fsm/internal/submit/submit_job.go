@@ -105,6 +105,7 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	for i := range j.Steps {
 		j.Steps[i].SetState(j.Ref(uint32(i)), record.TaskBlocked)
 		j.Steps[i].Waiting = uint32(len(graph.Dependencies(dag.StepID(i))))
+		j.Steps[i].V12Rules = t.GetsV12Rules(j, uint32(i)) && !copiesOlderJournal(t, j, uint32(i))
 		j.Touch(uint32(i))
 	}
 	t.CountKinds(j, 1)
@@ -125,6 +126,17 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	workflow.InheritPlace(t, j)
 	workflow.Start(t, j)
 	return txn.Answer{Job: id, State: j.State}
+}
+
+// copiesOlderJournal reports whether step i of a fork continues a journal without job.Step.V12Rules.
+func copiesOlderJournal(t *txn.Tx, j *job.Job, i uint32) bool {
+	cut := j.Opts.ForkFrom
+	if cut == nil || cut.Step != j.Plan.Steps[i].Step.Name {
+		return false
+	}
+	old := t.Lookup(j.Opts.ForkOf) // the Admit hook has found it and its step
+	step, _ := old.Plan.Graph.Lookup(cut.Step)
+	return !old.Steps[step].V12Rules
 }
 
 // SubmitFromCluster submits a job on behalf of the cluster itself. c's input must be inline; if it

@@ -123,6 +123,7 @@ type Grant struct {
 	// before VersionSilence.
 	MayOverlap bool
 	AtMostOnce bool // see dag.Options.AtMostOnce
+	V12Rules   bool // see job.Step.V12Rules
 
 	MaxAttempts uint32 // of the retry policy
 	// Journal is set for a durable function that has one.

@@ -11,11 +11,8 @@
 //   - A note's Outcome is Failed if the attempts returned errors. It is Unknown if an attempt was
 //     interrupted, as by a timeout or a lost worker, or if the task was stopped from outside after
 //     it had run. Later errors do not change Unknown back to Failed.
-//   - A rejection is a permanent error that the handler itself has chosen, such as "card declined".
-//     It shows that this attempt had no effect, and says nothing about earlier ones. An error that
-//     the worker raises itself, as for a result that is too large, is no rejection, and is noted as
-//     Failed (rejection.go). Nor is a permanent error that mentions a timeout, a broken connection
-//     or a gateway error (lost_response.go).
+//   - A rejection is a permanent error, such as "card declined", whose worker states that the
+//     attempt had no effect. It says nothing about earlier attempts (rejection.go).
 //   - A note is covered if the step's compensation includes its task. An Unknown note always is. A
 //     Failed note is covered only if the step has the option UndoUncertain or is a durable
 //     function. A covered task normally waits until its job is compensated. With UndoUncertain, a

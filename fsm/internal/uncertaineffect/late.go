@@ -60,7 +60,8 @@ func CallEnded(t *txn.Tx, j *job.Job, at record.TaskRef, h *job.Journal, e *job.
 	if task := &child.Plan.Steps[0]; len(child.Steps) == 1 && task.Plain() {
 		tk := &child.Steps[0].Task
 		failedAtOnce := tk.State == record.TaskDead && tk.Attempts == 1 && tk.Crashes == 0 && child.Round == 0
-		rejected := failedAtOnce && task.Retry.MaxAttempts > 1 && cause != nil && RejectsIn(t, cause)
+		stated := child.Steps[0].OnlyRejected()
+		rejected := failedAtOnce && task.Retry.MaxAttempts > 1 && cause != nil && RejectsIn(t, cause, stated)
 		if neverRan := tk.Fence == (record.Fence{}); neverRan || rejected {
 			return
 		}

@@ -120,15 +120,23 @@ func describe(r reader, j *job.Job, step *dag.Step, n note) (Task, bool) {
 // passed over.
 func caughtFunctions(r reader, j *job.Job, g *dag.Graph) (tasks []Task) {
 	for _, i := range g.FunctionSteps() {
-		s := &j.Steps[i]
-		ref := j.Ref(uint32(i))
-		caught := s.Marked(job.MarkPassedOver)
-		if g.Step(i).Options.Settled && s.State == record.TaskSuccess {
-			caught = job.DecodeResult(j.ResultOf(r, ref)).Dead
-		}
-		if caught && !s.Compensated() && job.ReadJournal(r, ref).Undoable > 0 {
+		if isCaught(r, j, g.Step(i), uint32(i)) {
 			tasks = append(tasks, Task{Job: j.ID, Step: g.Step(i).Name, Outcome: FunctionCaught})
 		}
 	}
 	return tasks
+}
+
+// isCaught reports whether a job has continued without function i, which has something to compensate.
+func isCaught(r job.Reader, j *job.Job, step *dag.Step, i uint32) bool {
+	s := &j.Steps[i]
+	caught := s.Marked(job.MarkPassedOver)
+	if step.Options.Settled && s.State == record.TaskSuccess {
+		caught = job.DecodeResult(j.ResultOf(r, j.Ref(i))).Dead
+	}
+	if !caught || s.Compensated() {
+		return false
+	}
+	h := job.ReadJournal(r, j.Ref(i))
+	return h.Undoable > 0 && !h.Reverted
 }

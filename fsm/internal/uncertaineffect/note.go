@@ -103,6 +103,11 @@ func outcomeOf(t *txn.Tx, j *job.Job, ref record.TaskRef) Outcome {
 	return 0
 }
 
+// Noted reports whether a task may have had an effect under its present key, without succeeding.
+func Noted(r job.Reader, j *job.Job, ref record.TaskRef) bool {
+	return r.Get(keyNote(r, j, ref)) != nil
+}
+
 // Note records that a task may have had an effect. A later error says nothing about an interrupted
 // attempt, so Failed does not replace Unknown.
 func Note(t *txn.Tx, j *job.Job, ref record.TaskRef, o Outcome) {
@@ -147,6 +152,14 @@ func StepFailed(t *txn.Tx, j *job.Job, function record.TaskRef, h *job.Journal, 
 	}
 }
 
+// StepSettled deletes the note of the failed step at entry at.Shard, which its function has
+// compensated or made final.
+func StepSettled(t *txn.Tx, j *job.Job, at record.TaskRef) {
+	if Noted(t, j, at) {
+		t.Del(keyNote(t, j, at))
+	}
+}
+
 // maxGap limits how far back registeredAhead looks.
 const maxGap = 16
 
@@ -183,9 +196,12 @@ func Due(t *txn.Tx, j *job.Job, ref record.TaskRef) bool {
 
 // LeftBehind reports whether a step with the option UndoUncertain is done but still has noted
 // tasks, as when a map has tolerated a failed item. Those tasks are compensated although the job
-// continues.
+// continues. So is a function with job.Step.V12Rules whose failure the job has caught.
 func LeftBehind(t *txn.Tx, j *job.Job, step uint32) (found bool) {
 	sp := &j.Plan.Steps[step]
+	if sp.Step.Function() {
+		return j.Steps[step].V12Rules && isCaught(t, j, sp.Step, step)
+	}
 	if !sp.Opts.UndoUncertain || !job.IsDone(j.Steps[step].State) {
 		return false
 	}

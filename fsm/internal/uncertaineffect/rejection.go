@@ -9,11 +9,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// A permanent error shows that an attempt had no effect only if the handler chose it. Workers also
-// raise permanent errors themselves, mostly when they cannot deliver the result of a handler that
-// has succeeded. Released workers do not mark those, and programs may rely on their types, so they
-// are recognized as they are. The names and texts below decide the effect of log entries: a change
-// needs a new cluster version.
+// From meta.VersionNoEffect, only a worker's statement makes an error a rejection. The rest of this
+// file, and lost_response.go, judge the errors of older log entries, and must not change.
+//
+// Until then, a permanent error was a rejection if the handler had chosen it. Workers also raise
+// permanent errors themselves, mostly when they cannot deliver the result of a handler that has
+// succeeded.
 
 // undeliveredResults are the beginnings of the messages whose errors have no type of their own.
 var undeliveredResults = []string{
@@ -26,14 +27,14 @@ var undeliveredResults = []string{
 	"the command wrote more than ",        // fanfold worker
 }
 
-// ClearlyRejects reports whether a permanent error shows that its attempt had no effect. Retries and
-// compensations both go by it.
-func ClearlyRejects(e *fsmpb.Error) bool { return Rejects(e) && !mentionsLostResponse(e) }
-
-// RejectsIn applies the definition of a rejection that the cluster's version has.
-func RejectsIn(t *txn.Tx, e *fsmpb.Error) bool {
-	if t.Since(meta.VersionClearRejections) {
-		return ClearlyRejects(e)
+// RejectsIn reports whether a permanent error shows that its attempt had no effect, by the rule of
+// the cluster's version. stated says whether its worker has claimed that.
+func RejectsIn(t *txn.Tx, e *fsmpb.Error, stated bool) bool {
+	switch {
+	case t.Since(meta.VersionNoEffect):
+		return stated
+	case t.Since(meta.VersionClearRejections):
+		return Rejects(e) && !mentionsLostResponse(e)
 	}
 	return Rejects(e)
 }

@@ -32,6 +32,8 @@ type JournalView struct {
 	Held    string     // why the function is held, or ""
 	Failing *job.Entry // the step whose last attempt has failed, with wall times; or nil
 	Undone  uint32     // part of the function's idempotency keys
+
+	V12Rules bool // see job.Step.V12Rules
 }
 
 // JournalEntryView is an entry whose times are wall times.
@@ -57,6 +59,7 @@ func (v View) Journal(id record.JobID, q JournalQuery) (page *JournalView, err e
 		h = h.ForWorker(v.Disk, ref)
 	}
 	page = &JournalView{Step: g.Steps[i].Name, Header: *h, Ended: j.Steps[i].State.Ended()}
+	page.V12Rules = j.Steps[i].V12Rules
 	if j.Steps[i].State == record.TaskWaiting {
 		page.Waiting = job.WaitOf(v.Disk, ref).Text
 	}

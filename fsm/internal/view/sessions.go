@@ -76,6 +76,7 @@ func (v View) Session(id uint64) (s SessionView, err error) {
 }
 
 func (v View) session(s *dispatch.Session, queues *queueNames) SessionView {
+	delete(s.Labels, dispatch.RulesLabel) // s is a copy, and users see only their own labels
 	view := SessionView{
 		ID: s.ID, Namespace: s.Namespace, Worker: s.Worker, Kinds: s.Kinds, Labels: s.Labels,
 		OpenedMS: v.State.Shown(s.OpenedMS), TTLMS: s.TtlMS, Draining: s.Draining, Away: s.Away, Shared: s.Shared,

@@ -74,13 +74,13 @@ func (v View) rejectedTasks(j *job.Job, i uint32) (refs []record.TaskRef) {
 			refs = append(refs, j.Ref(i))
 		}
 		return refs
-	case step.Options.WithDefaults().Retry.WithDefaults().MaxAttempts == 1: // any error ends such an item
+	case s.Compensated(): // its notes are gone
 		return nil
 	}
 	prefix := job.KeyStepPart(j.ID, record.PartTask, i)
 	v.Disk.Ascend(prefix, record.PrefixEnd(prefix), maxRejectionsExamined, func(key, value []byte) {
 		ref, tk := record.ParseTaskPart(key), job.DecodeTask(value)
-		if tk.State == record.TaskDead && tk.Tries == 1 && uncertaineffect.ClearlyRejects(v.lastError(ref)) {
+		if tk.State == record.TaskDead && tk.Tries == 1 && !uncertaineffect.Noted(v.Disk, j, ref) {
 			refs = append(refs, ref)
 		}
 	})
@@ -95,6 +95,6 @@ func (v View) describeRejection(asked record.JobID, j *job.Job, ref record.TaskR
 	}
 	key := job.IdempotencyKey(ref, step.Name, j.TimesUndone(v.Disk, ref.Step, step))
 	message := refusal.Truncate(wording.Failure(v.lastError(ref)), errorPrefixBytes)
-	return fmt.Sprintf("%s (key %s) was not compensated, because %q is taken to mean that it had no effect",
+	return fmt.Sprintf("%s (key %s) was not compensated, because it was rejected without an effect: %q",
 		name, key, message)
 }

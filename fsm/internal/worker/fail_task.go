@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"slices"
@@ -86,6 +87,7 @@ func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, policy *dag.Retry, catch func(*fs
 	}
 	a := failedAttempt{why: job.EndError, err: TruncateError(t, c.Error), permanent: c.Permanent, discard: c.Discard, retryAfterMS: after, catch: catch}
 	a.policy = policy
+	a.noEffect = c.NoEffect
 	a.exhausted = c.Permanent && c.MaxAttempts > 0
 	if t.Since(meta.VersionRaisedAttempts) && !j.AtMostOnce(ref) {
 		a.raisedLimit = uint16(min(c.MaxAttempts, dag.MaxAttempts))
@@ -127,6 +129,7 @@ type failedAttempt struct {
 	err          *fsmpb.Error
 	permanent    bool       // do not retry
 	exhausted    bool       // it is permanent only because the worker's own policy allows no retry
+	noEffect     bool       // the worker states a rejection
 	discard      bool       // discard the task
 	retryAfterMS int64      // delay of the next attempt in ms; 0 means the retry policy's
 	policy       *dag.Retry // nil means the task's
@@ -141,13 +144,13 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	discard := a.discard || slices.Contains(retry.DiscardOn, a.err.Type)
 	permanent := a.permanent || slices.Contains(retry.PermanentOn, a.err.Type)
 	gaveUp := (permanent || discard) && !a.exhausted // because of the error, not for lack of attempts
-	rejected := gaveUp && uncertaineffect.RejectsIn(t, a.err)
+	rejected := gaveUp && uncertaineffect.RejectsIn(t, a.err, a.noEffect)
 	if !rejected || tk.Attempts > 0 { // an earlier attempt has no note if it preceded the upgrade
 		uncertaineffect.Note(t, j, ref, uncertaineffect.Failed)
 	}
 	only := tk.Attempts+tk.Crashes == 0 && j.Plan.Steps[ref.Step].Plain()
 	clearlyRejected := rejected && (t.Since(meta.VersionClearRejections) || !uncertaineffect.MentionsLostResponseV10(a.err))
-	noEffect := clearlyRejected || (permanent && undecodedInput(a.err))
+	noEffect := clearlyRejected || (permanent && !t.Since(meta.VersionNoEffect) && undecodedInput(a.err))
 	if only && noEffect && t.Since(meta.VersionRetryInput) {
 		t.MarkStep(j, ref.Step, job.MarkRejected)
 	}
@@ -327,6 +330,9 @@ func TruncateError(t *txn.Tx, e *fsmpb.Error) *fsmpb.Error {
 	if d := e.GetDetails(); d != "" && len(d) <= 4<<10 && t.Since(meta.VersionErrorDetails) && json.Valid([]byte(d)) {
 		stored.Details = d
 	}
+	if chain := e.GetChain(); len(chain) <= job.MaxErrorChain && t.Since(meta.VersionErrorChains) {
+		stored.Chain = bytes.Clone(chain)
+	}
 	return stored
 }
 
@@ -347,8 +353,8 @@ func requeueRateLimited(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task,
 }
 
 // undecodedInput reports whether the Go SDK has failed an attempt before calling its handler,
-// because the input does not fit the handler's type. The texts decide the effect of log entries, so
-// a change needs a new cluster version.
+// because the input does not fit the handler's type. It judges the log entries before
+// meta.VersionNoEffect, and must not change.
 func undecodedInput(e *fsmpb.Error) bool {
 	return e.GetType() == "*sdk.CodecError" && strings.HasPrefix(e.GetMessage(), "the input does not fit ")
 }

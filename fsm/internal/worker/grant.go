@@ -135,6 +135,10 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head headcache.Item, 
 	if j.Plan.Steps[ref.Step].Plain() && t.Since(meta.VersionRetryInput) {
 		j.Steps[ref.Step].ForgetLease()
 	}
+	isFirstLease := sp.Plain() && j.Round == 0 && tk.Fence == record.Fence{}
+	if s := &j.Steps[ref.Step]; s.V12Rules && isFirstLease && g.Session.HasOlderSDK() {
+		s.V12Rules = false // the worker was away when the job was created, and later attempts must match it
+	}
 	tk.SetState(ref, record.TaskStarted)
 	tk.Session, tk.Fence, tk.Speculative = g.Session.ID, lease.NextFence(t), job.AttemptOwner{}
 	t.MarkTask(j, ref, tk)

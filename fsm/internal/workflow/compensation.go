@@ -154,7 +154,11 @@ func AttachedAncestors(t *txn.Tx, j *job.Job) iter.Seq[*job.Job] {
 }
 
 // compensatesEarly reports whether a job may compensate some of its tasks while it runs.
-func compensatesEarly(j *job.Job) bool { return j.Plan.Graph.Races() || len(j.Plan.UndoUncertain) > 0 }
+func compensatesEarly(j *job.Job) bool {
+	g := j.Plan.Graph
+	mayBeCaught := func(i dag.StepID) bool { return j.Steps[i].V12Rules && g.Step(i).Options.Settled }
+	return g.Races() || len(j.Plan.UndoUncertain) > 0 || slices.ContainsFunc(g.FunctionSteps(), mayBeCaught)
+}
 
 // EachStartedItem calls f with the input of each item of a map that has started, until f returns
 // false.

@@ -130,6 +130,7 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 		s := &j.Steps[i]
 		*s = job.Step{Waiting: uint32(len(j.Plan.Graph.Dependencies(dag.StepID(i))))}
 		s.SetState(j.Ref(uint32(i)), record.TaskBlocked)
+		s.V12Rules = t.GetsV12Rules(j, uint32(i))
 		j.Touch(uint32(i))
 	}
 	SetRunTimeout(t, j)

@@ -3975,6 +3975,11 @@ type Failure struct {
 	// If positive, the attempt has waited this long for a service that this worker cannot reach. It does
 	// not count until the task's waits total five minutes. From cluster version 11.
 	UnreachableMs int64 `protobuf:"varint,40,opt,name=unreachable_ms,json=unreachableMs,proto3" json:"unreachable_ms,omitempty"`
+	// With permanent or discard: the attempt was cleanly rejected, and has had no effect. At a task's
+	// only attempt, that skips its compensation. From cluster version 12.
+	NoEffect bool `protobuf:"varint,41,opt,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"`
+	// The failed journal entries whose errors a function returns, at most 100. From cluster version 12.
+	Returned      []uint64 `protobuf:"varint,54,rep,packed,name=returned,proto3" json:"returned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4098,6 +4103,20 @@ func (x *Failure) GetUnreachableMs() int64 {
 		return x.UnreachableMs
 	}
 	return 0
+}
+
+func (x *Failure) GetNoEffect() bool {
+	if x != nil {
+		return x.NoEffect
+	}
+	return false
+}
+
+func (x *Failure) GetReturned() []uint64 {
+	if x != nil {
+		return x.Returned
+	}
+	return nil
 }
 
 type WorkResponse struct {
@@ -4352,8 +4371,11 @@ type Assignment struct {
 	HardTimeoutMs int64 `protobuf:"varint,36,opt,name=hard_timeout_ms,json=hardTimeoutMs,proto3" json:"hard_timeout_ms,omitempty"`
 	// The inputs of the following items, if the worker accepts them. Each is a separate task whose
 	// shard and fence position are one greater than those of the previous item.
-	Items         [][]byte `protobuf:"bytes,90,rep,name=items,proto3" json:"items,omitempty"`
-	MaxAttempts   uint32   `protobuf:"varint,15,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"` // of the task's retry policy; 0 from nodes before 0.5
+	Items       [][]byte `protobuf:"bytes,90,rep,name=items,proto3" json:"items,omitempty"`
+	MaxAttempts uint32   `protobuf:"varint,15,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"` // of the task's retry policy; 0 from nodes before 0.5
+	// The task follows the Go SDK's rules of cluster version 12 for sub-steps and functions. See
+	// docs/formats.md.
+	V12Rules      bool `protobuf:"varint,57,opt,name=v12_rules,json=v12Rules,proto3" json:"v12_rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4570,6 +4592,13 @@ func (x *Assignment) GetMaxAttempts() uint32 {
 	return 0
 }
 
+func (x *Assignment) GetV12Rules() bool {
+	if x != nil {
+		return x.V12Rules
+	}
+	return false
+}
+
 type Ack struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Fence         *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
@@ -4751,7 +4780,14 @@ type JournalWrite struct {
 	SignalWindow uint32 `protobuf:"varint,15,opt,name=signal_window,json=signalWindow,proto3" json:"signal_window,omitempty"`
 	// Successful calls that the function has canceled without using their results, at most 100. Each runs
 	// again until its child job is compensated, and then fails as canceled. From cluster version 10.
-	Compensate    []uint64 `protobuf:"varint,16,rep,packed,name=compensate,proto3" json:"compensate,omitempty"`
+	Compensate []uint64 `protobuf:"varint,16,rep,packed,name=compensate,proto3" json:"compensate,omitempty"`
+	// The other fields need cluster version 12.
+	// Compensations that must not run, because the function has run them or their step was rejected. The
+	// list may also have the failed steps that they have compensated.
+	Spent []uint64 `protobuf:"varint,17,rep,packed,name=spent,proto3" json:"spent,omitempty"`
+	// durable.Commit: a retry keeps this many entries, and those in final are never compensated.
+	Commit        uint64   `protobuf:"varint,18,opt,name=commit,proto3" json:"commit,omitempty"`
+	Final         []uint64 `protobuf:"varint,19,rep,packed,name=final,proto3" json:"final,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4898,6 +4934,27 @@ func (x *JournalWrite) GetCompensate() []uint64 {
 	return nil
 }
 
+func (x *JournalWrite) GetSpent() []uint64 {
+	if x != nil {
+		return x.Spent
+	}
+	return nil
+}
+
+func (x *JournalWrite) GetCommit() uint64 {
+	if x != nil {
+		return x.Commit
+	}
+	return 0
+}
+
+func (x *JournalWrite) GetFinal() []uint64 {
+	if x != nil {
+		return x.Final
+	}
+	return nil
+}
+
 // JournalRecord is a new entry. Fields that JournalEntry has too are described there.
 type JournalRecord struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -4927,6 +4984,7 @@ type JournalRecord struct {
 	// question: its ID, 16 random bytes; delay_ms is its timeout. Wait for it with a record of the kind
 	// first, and close it with JournalWrite.cancel. From cluster version 9.
 	Question      []byte `protobuf:"bytes,18,opt,name=question,proto3" json:"question,omitempty"`
+	NoEffect      bool   `protobuf:"varint,19,opt,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"` // step: as in Failure; from cluster version 12
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5085,6 +5143,13 @@ func (x *JournalRecord) GetQuestion() []byte {
 		return x.Question
 	}
 	return nil
+}
+
+func (x *JournalRecord) GetNoEffect() bool {
+	if x != nil {
+		return x.NoEffect
+	}
+	return false
 }
 
 type JournalRef struct {
@@ -5880,7 +5945,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\areplies\x18F \x03(\v2\x11.fanfold.v1.ReplyR\areplies\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05items\x12-\n" +
 	"\x05begun\x18\b \x01(\v2\x17.fanfold.v1.JournalStepR\x05begunB\t\n" +
-	"\aoutcome\"\xac\x03\n" +
+	"\aoutcome\"\xe5\x03\n" +
 	"\aFailure\x12+\n" +
 	"\x05error\x18\x01 \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12\x1c\n" +
 	"\tpermanent\x18\x02 \x01(\bR\tpermanent\x12$\n" +
@@ -5894,7 +5959,9 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x04step\x184 \x01(\v2\x19.fanfold.v1.JournalRecordR\x04step\x12\x17\n" +
 	"\aheld_at\x185 \x01(\x04R\x06heldAt\x12!\n" +
 	"\fmax_attempts\x18' \x01(\rR\vmaxAttempts\x12%\n" +
-	"\x0eunreachable_ms\x18( \x01(\x03R\runreachableMs\"\x91\x02\n" +
+	"\x0eunreachable_ms\x18( \x01(\x03R\runreachableMs\x12\x1b\n" +
+	"\tno_effect\x18) \x01(\bR\bnoEffect\x12\x1a\n" +
+	"\breturned\x186 \x03(\x04R\breturned\"\x91\x02\n" +
 	"\fWorkResponse\x12-\n" +
 	"\awelcome\x18\x01 \x01(\v2\x13.fanfold.v1.WelcomeR\awelcome\x128\n" +
 	"\vassignments\x18\x02 \x03(\v2\x16.fanfold.v1.AssignmentR\vassignments\x12#\n" +
@@ -5913,7 +5980,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\rmarks_overlap\x18\x15 \x01(\bR\fmarksOverlap\x12\x1a\n" +
 	"\bjournals\x18\x16 \x01(\bR\bjournals\x12+\n" +
 	"\x11unstarted_reports\x18\x17 \x01(\bR\x10unstartedReports\x12\x1c\n" +
-	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\xe6\x06\n" +
+	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\x83\a\n" +
 	"\n" +
 	"Assignment\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
@@ -5945,7 +6012,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\ajournal\x188 \x01(\v2\x1a.fanfold.v1.JournalExcerptR\ajournal\x12&\n" +
 	"\x0fhard_timeout_ms\x18$ \x01(\x03R\rhardTimeoutMs\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05items\x12!\n" +
-	"\fmax_attempts\x18\x0f \x01(\rR\vmaxAttempts\x1a:\n" +
+	"\fmax_attempts\x18\x0f \x01(\rR\vmaxAttempts\x12\x1b\n" +
+	"\tv12_rules\x189 \x01(\bR\bv12Rules\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc9\x01\n" +
@@ -5960,7 +6028,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06Revoke\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06reason\x182 \x01(\tR\x06reason\"\xc9\x04\n" +
+	"\x06reason\x182 \x01(\tR\x06reason\"\x8d\x05\n" +
 	"\fJournalWrite\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12\x1a\n" +
@@ -5983,7 +6051,10 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\rsignal_window\x18\x0f \x01(\rR\fsignalWindow\x12\x1e\n" +
 	"\n" +
 	"compensate\x18\x10 \x03(\x04R\n" +
-	"compensate\"\xa1\x04\n" +
+	"compensate\x12\x14\n" +
+	"\x05spent\x18\x11 \x03(\x04R\x05spent\x12\x16\n" +
+	"\x06commit\x18\x12 \x01(\x04R\x06commit\x12\x14\n" +
+	"\x05final\x18\x13 \x03(\x04R\x05final\"\xbe\x04\n" +
 	"\rJournalRecord\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
@@ -6005,7 +6076,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05retry\x18\x0f \x01(\fR\x05retry\x12\x18\n" +
 	"\arequest\x18\x10 \x01(\fR\arequest\x12!\n" +
 	"\fsignal_order\x18\x11 \x01(\x04R\vsignalOrder\x12\x1a\n" +
-	"\bquestion\x18\x12 \x01(\fR\bquestion\"R\n" +
+	"\bquestion\x18\x12 \x01(\fR\bquestion\x12\x1b\n" +
+	"\tno_effect\x18\x13 \x01(\bR\bnoEffect\"R\n" +
 	"\n" +
 	"JournalRef\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\tR\x04step\x12\x16\n" +

@@ -660,7 +660,10 @@ type TaskError struct {
 	Details string `protobuf:"bytes,6,opt,name=details,proto3" json:"details,omitempty"`
 	// If type is fanfold.JobFailed: the type of the error that failed the child job, at any depth.
 	// details belongs to that error. Workers do not set it.
-	Cause         string `protobuf:"bytes,7,opt,name=cause,proto3" json:"cause,omitempty"`
+	Cause string `protobuf:"bytes,7,opt,name=cause,proto3" json:"cause,omitempty"`
+	// Up to 16 hashes of 8 bytes, by which a Go function recognizes the errors that this one wrapped.
+	// It is kept from cluster version 12.
+	Chain         []byte `protobuf:"bytes,8,opt,name=chain,proto3" json:"chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -742,6 +745,13 @@ func (x *TaskError) GetCause() string {
 		return x.Cause
 	}
 	return ""
+}
+
+func (x *TaskError) GetChain() []byte {
+	if x != nil {
+		return x.Chain
+	}
+	return nil
 }
 
 // ErrorMessage is one of the distinct messages of an error group, which lists the most frequent
@@ -864,7 +874,7 @@ const file_v1_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa9\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbf\x01\n" +
 	"\tTaskError\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
@@ -872,7 +882,8 @@ const file_v1_job_proto_rawDesc = "" +
 	"\x04step\x18\x04 \x01(\tR\x04step\x12\x14\n" +
 	"\x05shard\x18\x05 \x01(\x04R\x05shard\x12\x18\n" +
 	"\adetails\x18\x06 \x01(\tR\adetails\x12\x14\n" +
-	"\x05cause\x18\a \x01(\tR\x05cause\"8\n" +
+	"\x05cause\x18\a \x01(\tR\x05cause\x12\x14\n" +
+	"\x05chain\x18\b \x01(\fR\x05chain\"8\n" +
 	"\fErrorMessage\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count*_\n" +

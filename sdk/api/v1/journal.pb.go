@@ -87,9 +87,11 @@ type JournalExcerpt struct {
 	Begun   *JournalEntry     `protobuf:"bytes,6,opt,name=begun,proto3" json:"begun,omitempty"`
 	Signals []*BufferedSignal `protobuf:"bytes,7,rep,name=signals,proto3" json:"signals,omitempty"` // the oldest of the job; see JournalWrite.signal_window
 	// From cluster version 8:
-	HasReceipts   bool `protobuf:"varint,10,opt,name=has_receipts,json=hasReceipts,proto3" json:"has_receipts,omitempty"`       // a rewind has removed messages that were sent; see JournalRef.receipt
-	Resend        bool `protobuf:"varint,11,opt,name=resend,proto3" json:"resend,omitempty"`                                    // as in the RetryJobRequest of that rewind
-	MessageWaited bool `protobuf:"varint,12,opt,name=message_waited,json=messageWaited,proto3" json:"message_waited,omitempty"` // the next step is a message that has waited at a limit
+	HasReceipts   bool   `protobuf:"varint,10,opt,name=has_receipts,json=hasReceipts,proto3" json:"has_receipts,omitempty"`       // a rewind has removed messages that were sent; see JournalRef.receipt
+	Resend        bool   `protobuf:"varint,11,opt,name=resend,proto3" json:"resend,omitempty"`                                    // as in the RetryJobRequest of that rewind
+	MessageWaited bool   `protobuf:"varint,12,opt,name=message_waited,json=messageWaited,proto3" json:"message_waited,omitempty"` // the next step is a message that has waited at a limit
+	Lenient       bool   `protobuf:"varint,13,opt,name=lenient,proto3" json:"lenient,omitempty"`                                  // the run was recorded without JournalWrite.strict
+	Committed     uint64 `protobuf:"varint,14,opt,name=committed,proto3" json:"committed,omitempty"`                              // the highest JournalWrite.commit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -194,6 +196,20 @@ func (x *JournalExcerpt) GetMessageWaited() bool {
 	return false
 }
 
+func (x *JournalExcerpt) GetLenient() bool {
+	if x != nil {
+		return x.Lenient
+	}
+	return false
+}
+
+func (x *JournalExcerpt) GetCommitted() uint64 {
+	if x != nil {
+		return x.Committed
+	}
+	return 0
+}
+
 // BufferedSignal is a signal that no step has received yet.
 type BufferedSignal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -292,6 +308,9 @@ type JournalEntry struct {
 	Kept bool `protobuf:"varint,25,opt,name=kept,proto3" json:"kept,omitempty"`
 	// It is kept, and follows a failure that the retry runs again. A replay may never reach it.
 	Skippable     bool `protobuf:"varint,26,opt,name=skippable,proto3" json:"skippable,omitempty"`
+	Final         bool `protobuf:"varint,27,opt,name=final,proto3" json:"final,omitempty"`                       // see JournalWrite.final
+	Spent         bool `protobuf:"varint,28,opt,name=spent,proto3" json:"spent,omitempty"`                       // compensation: see JournalWrite.spent
+	NoEffect      bool `protobuf:"varint,29,opt,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"` // step: it was cleanly rejected at its only attempt
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -508,6 +527,27 @@ func (x *JournalEntry) GetSkippable() bool {
 	return false
 }
 
+func (x *JournalEntry) GetFinal() bool {
+	if x != nil {
+		return x.Final
+	}
+	return false
+}
+
+func (x *JournalEntry) GetSpent() bool {
+	if x != nil {
+		return x.Spent
+	}
+	return false
+}
+
+func (x *JournalEntry) GetNoEffect() bool {
+	if x != nil {
+		return x.NoEffect
+	}
+	return false
+}
+
 type ListJournalRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -644,6 +684,9 @@ type ListJournalResponse struct {
 	Begun         *JournalEntry `protobuf:"bytes,14,opt,name=begun,proto3" json:"begun,omitempty"`
 	HasReceipts   bool          `protobuf:"varint,15,opt,name=has_receipts,json=hasReceipts,proto3" json:"has_receipts,omitempty"`
 	Resend        bool          `protobuf:"varint,16,opt,name=resend,proto3" json:"resend,omitempty"`
+	Lenient       bool          `protobuf:"varint,17,opt,name=lenient,proto3" json:"lenient,omitempty"`
+	Committed     uint64        `protobuf:"varint,18,opt,name=committed,proto3" json:"committed,omitempty"`
+	V12Rules      bool          `protobuf:"varint,19,opt,name=v12_rules,json=v12Rules,proto3" json:"v12_rules,omitempty"` // as in Assignment
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -790,6 +833,27 @@ func (x *ListJournalResponse) GetResend() bool {
 	return false
 }
 
+func (x *ListJournalResponse) GetLenient() bool {
+	if x != nil {
+		return x.Lenient
+	}
+	return false
+}
+
+func (x *ListJournalResponse) GetCommitted() uint64 {
+	if x != nil {
+		return x.Committed
+	}
+	return 0
+}
+
+func (x *ListJournalResponse) GetV12Rules() bool {
+	if x != nil {
+		return x.V12Rules
+	}
+	return false
+}
+
 var File_v1_journal_proto protoreflect.FileDescriptor
 
 const file_v1_journal_proto_rawDesc = "" +
@@ -798,7 +862,7 @@ const file_v1_journal_proto_rawDesc = "" +
 	"fanfold.v1\x1a\fv1/job.proto\";\n" +
 	"\vJournalCase\x12\x14\n" +
 	"\x05entry\x18\x01 \x01(\x04R\x05entry\x12\x16\n" +
-	"\x06signal\x18\x02 \x01(\tR\x06signal\"\xde\x02\n" +
+	"\x06signal\x18\x02 \x01(\tR\x06signal\"\x96\x03\n" +
 	"\x0eJournalExcerpt\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x10\n" +
@@ -810,11 +874,13 @@ const file_v1_journal_proto_rawDesc = "" +
 	"\fhas_receipts\x18\n" +
 	" \x01(\bR\vhasReceipts\x12\x16\n" +
 	"\x06resend\x18\v \x01(\bR\x06resend\x12%\n" +
-	"\x0emessage_waited\x18\f \x01(\bR\rmessageWaited\"P\n" +
+	"\x0emessage_waited\x18\f \x01(\bR\rmessageWaited\x12\x18\n" +
+	"\alenient\x18\r \x01(\bR\alenient\x12\x1c\n" +
+	"\tcommitted\x18\x0e \x01(\x04R\tcommitted\"P\n" +
 	"\x0eBufferedSignal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\x04R\x05order\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\fR\x05value\"\xb9\x05\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\"\x82\x06\n" +
 	"\fJournalEntry\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -846,7 +912,10 @@ const file_v1_journal_proto_rawDesc = "" +
 	"\bquestion\x18\x17 \x01(\fR\bquestion\x12\x1a\n" +
 	"\bundoable\x18\x18 \x01(\bR\bundoable\x12\x12\n" +
 	"\x04kept\x18\x19 \x01(\bR\x04kept\x12\x1c\n" +
-	"\tskippable\x18\x1a \x01(\bR\tskippableB\v\n" +
+	"\tskippable\x18\x1a \x01(\bR\tskippable\x12\x14\n" +
+	"\x05final\x18\x1b \x01(\bR\x05final\x12\x14\n" +
+	"\x05spent\x18\x1c \x01(\bR\x05spent\x12\x1b\n" +
+	"\tno_effect\x18\x1d \x01(\bR\bnoEffectB\v\n" +
 	"\t_delay_ms\"\xb6\x02\n" +
 	"\x12ListJournalRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
@@ -860,7 +929,7 @@ const file_v1_journal_proto_rawDesc = "" +
 	"withValues\x129\n" +
 	"\vconsistency\x18\t \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12!\n" +
 	"\fwith_current\x18\n" +
-	" \x01(\bR\vwithCurrent\"\xea\x03\n" +
+	" \x01(\bR\vwithCurrent\"\xbf\x04\n" +
 	"\x13ListJournalResponse\x122\n" +
 	"\aentries\x18\x01 \x03(\v2\x18.fanfold.v1.JournalEntryR\aentries\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x14\n" +
@@ -880,7 +949,10 @@ const file_v1_journal_proto_rawDesc = "" +
 	"\x06undone\x18\r \x01(\rR\x06undone\x12.\n" +
 	"\x05begun\x18\x0e \x01(\v2\x18.fanfold.v1.JournalEntryR\x05begun\x12!\n" +
 	"\fhas_receipts\x18\x0f \x01(\bR\vhasReceipts\x12\x16\n" +
-	"\x06resend\x18\x10 \x01(\bR\x06resendB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
+	"\x06resend\x18\x10 \x01(\bR\x06resend\x12\x18\n" +
+	"\alenient\x18\x11 \x01(\bR\alenient\x12\x1c\n" +
+	"\tcommitted\x18\x12 \x01(\x04R\tcommitted\x12\x1b\n" +
+	"\tv12_rules\x18\x13 \x01(\bR\bv12RulesB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
 
 var (
 	file_v1_journal_proto_rawDescOnce sync.Once

@@ -40,4 +40,17 @@ func (r *Row) Rejection() string {
 
 // Fields lists the fields that were added to existing requests after [MinVersion]. A new call needs
 // no row, because an older node rejects it.
-var Fields = NewTable()
+var Fields = NewTable(
+	Row{
+		Fields: []string{"Failure.no_effect", "JournalRecord.no_effect"}, Since: 12, Before: Pass,
+		Feature: "the error is permanent too",
+	},
+	Row{
+		Fields: []string{"Failure.returned", "TaskError.chain"}, Since: 12, Before: Pass,
+		Feature: "an older cluster judges errors by their text and type",
+	},
+	Row{
+		Fields: []string{"JournalWrite.spent", "JournalWrite.commit", "JournalWrite.final"}, Since: 12, Before: Pass,
+		Feature: "a worker that sends them has seen the version",
+	},
+)

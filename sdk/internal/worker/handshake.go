@@ -24,16 +24,21 @@ func newNonce() []byte {
 	return b
 }
 
+// rulesLabel tells the cluster that this SDK follows Assignment.V12Rules.
+const rulesLabel = "fanfold.rules"
+
 // hello builds the first message of a stream, which opens or resumes the session and lists the
 // leases that the worker holds.
 func (hs *handshake) hello() *apiv1.Hello {
 	s := hs.session
 	cfg := &s.worker.Config
 	h := &apiv1.Hello{
-		Namespace: s.client.Namespace(), Worker: cfg.Name, Labels: cfg.Labels, TtlMs: cfg.LeaseTTL.Milliseconds(),
+		Namespace: s.client.Namespace(), Worker: cfg.Name, TtlMs: cfg.LeaseTTL.Milliseconds(),
 		Slots: uint32(cfg.Slots), Strict: cfg.Strict, Version: cfg.Version, Signals: cfg.Signals(),
 		Items: true, Isolate: true, ReportsLostLeases: true, AcceptsDrain: true,
+		Labels: map[string]string{rulesLabel: "12"},
 	}
+	maps.Copy(h.Labels, cfg.Labels)
 	for _, q := range slices.Sorted(maps.Keys(cfg.Queues)) {
 		h.Queues = append(h.Queues, &apiv1.QueueSlots{Queue: q, Slots: uint32(cfg.Queues[q])})
 	}

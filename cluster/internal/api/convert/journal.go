@@ -44,6 +44,9 @@ func ParseJournalWrite(session uint64, w *apiv1.JournalWrite, scope []string) (*
 	c.StepTimeoutMs = w.StepTimeoutMs
 	c.SignalWindow = w.SignalWindow
 	c.Compensate = w.Compensate
+	c.Spent = w.Spent
+	c.Commit = w.Commit
+	c.Final = w.Final
 	var refusal *fsm.Refusal
 	if err := fillJournalWrite(c, w, scope); errors.As(err, &refusal) {
 		return nil, refusal
@@ -92,6 +95,7 @@ func journalRecord(r *apiv1.JournalRecord) *fsmpb.JournalRecord {
 	if r.GetError() != nil {
 		out.Error = errorOf(r.Error)
 		out.Error.Stack = ""
+		out.NoEffect = r.GetNoEffect()
 	}
 	return out
 }
@@ -136,6 +140,8 @@ func journalExcerpt(x *fsm.JournalExcerpt) *apiv1.JournalExcerpt {
 	}
 	out.HasReceipts = x.HasReceipts
 	out.Resend = x.Resend
+	out.Lenient = x.Lenient
+	out.Committed = x.Committed
 	out.MessageWaited = x.MessageWaited
 	return out
 }
@@ -146,6 +152,7 @@ func journalEntry(e fsm.JournalEntry, withValue bool) *apiv1.JournalEntry {
 		Number: e.Number, Kind: e.Kind.String(), Name: e.Name, Occurrence: e.Occurrence, State: "WAITING",
 		Size: e.Value.Size(), Winner: uint32(e.Winner), Sum: e.Sum, Added: e.Added,
 		Copied: e.Copied || e.Kept, Kept: e.Kept, Skippable: e.Skippable,
+		Final: e.Final, Spent: e.Spent, NoEffect: e.NoEffect,
 	}
 	switch out.Kind {
 	case "call":
@@ -163,6 +170,7 @@ func journalEntry(e fsm.JournalEntry, withValue bool) *apiv1.JournalEntry {
 	switch {
 	case e.Err != nil:
 		out.State, out.Error = "FAILURE", &apiv1.TaskError{Type: e.Err.Type, Message: e.Err.Message, Details: e.Err.Details}
+		out.Error.Chain = e.Err.Chain
 	case e.Finished():
 		out.State = "SUCCESS"
 	}
@@ -182,6 +190,7 @@ func Journal(page *fsm.JournalView, withValues bool) *apiv1.ListJournalResponse 
 	res := &apiv1.ListJournalResponse{
 		More: page.More, Step: page.Step, JournalId: h.ID, Count: h.Count, Bytes: h.Bytes, Run: h.Run, WaitingFor: page.Waiting,
 		Held: page.Held, Undone: page.Undone, HasReceipts: h.Messages.Receipts > 0, Resend: h.Messages.Resend,
+		Lenient: h.Lenient(), Committed: h.Committed, V12Rules: page.V12Rules,
 	}
 	if step := h.BegunStep(); step != nil {
 		res.Begun = &apiv1.JournalEntry{Name: step.Name, Occurrence: step.Occurrence, Number: h.Count + 1}

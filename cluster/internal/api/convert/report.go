@@ -80,6 +80,8 @@ func (o *reportMessages) fill(session uint64, r *apiv1.Report) *fsm.Refusal {
 			MaxAttempts:   f.GetMaxAttempts(),
 			Begun:         parseBegunStep(r.GetBegun()),
 			HeldAt:        f.GetHeldAt(),
+			NoEffect:      f.GetNoEffect(),
+			Returned:      f.GetReturned()[:min(len(f.GetReturned()), fsm.MaxJournalRecords)],
 			RetryAfterMs:  min(max(0, f.GetRetryAfterMs()), DurationMaxMS),
 			RateLimitedMs: min(max(0, f.GetRateLimitedMs()), DurationMaxMS),
 			UnreachableMs: max(0, f.GetUnreachableMs()),
@@ -119,6 +121,9 @@ func errorOf(e *apiv1.TaskError) *fsmpb.Error {
 	}
 	if len(e.GetDetails()) <= errorMessageMax { // a part of a document would be useless
 		cut.Details = e.GetDetails()
+	}
+	if len(e.GetChain()) <= errorTypeMax {
+		cut.Chain = e.GetChain()
 	}
 	return cut
 }
