@@ -20,7 +20,6 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
-	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
 	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/streams"
@@ -108,7 +107,6 @@ type Client struct {
 	supervisor supervisor // nil unless package embedded has created the client
 	// workerLabels are those that the supervisor adds to each worker.
 	workerLabels map[string]string
-	advisor      advice.Advisor // nil unless package sdktest has created the client
 
 	life        context.Context // canceled by Close
 	end         context.CancelCauseFunc

@@ -89,17 +89,6 @@
 // Inputs and results are JSON, up to 64 MiB each. Values over 256 KiB are transferred in chunks
 // automatically.
 //
-// # Safe forms
-//
-//   - Give each submission a [JobKey], and each signal that may be sent twice a [SignalKey].
-//   - Give each task that calls another system a [Timeout]. There is none by default.
-//   - For a saga, pair each task once, as WithUndo(do, undo).With(UndoUncertain()), and compensate
-//     by the idempotency key; see [WithUndo].
-//   - For an approval, use durable.Ask. For a callback, see durable.Receive.
-//   - Give a workflow with branches [StrictConditions].
-//   - Give the queues of jobs with several steps [OrderStartedFirst], so that a backlog does not leave
-//     every job half done.
-//
 // # Clients and workers
 //
 //   - Connecting: [NewClient], [FromEnv], [ClientConfig].
@@ -111,7 +100,7 @@
 // # Tasks
 //
 //   - Declaring: [NewTask], [Declare], [Task.Bind].
-//   - Retries and backoff: [Retry], [Permanent], [RetryAfter], [Snooze], [Discard].
+//   - Retries and backoff: [Retry], [Permanent], [NoEffect], [RetryAfter], [Snooze], [Discard].
 //   - Timeouts and heartbeats: [Timeout], [HeartbeatTimeout], [JobTimeout], [StartBy].
 //   - Inside a handler: [Info], [Key], [Fence], [Progress], [Log].
 //   - Checkpoints: [Save]. For several steps with side effects, use package durable.
@@ -136,7 +125,7 @@
 //   - Reshaping values: [Pick], [Const], [Chunk], [Flatten].
 //   - Branches and races: [If], [When], [Switch], [FirstOf], [SomeOf], [StrictConditions].
 //   - Error handling: [ThenSettled], [Failed], [EachSettled], [Tolerate], [RunAll].
-//   - Sagas (compensation) and cleanup: [WithUndo] with [UndoUncertain], [Finally], [JobOutcome].
+//   - Sagas (compensation) and cleanup: [WithUndo], [KeepUncertain], [Finally], [JobOutcome].
 //   - Child workflows and dynamic graphs: [ThenJob], [EachJob], [Expand].
 //   - Durable timers: [Delay], [DelayUntil].
 //   - Signals: [AwaitSignal], [Signal.Send], [WithSignal].

@@ -14,7 +14,6 @@ import (
 	"github.com/fanfold/fanfold/dag/subcode"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
-	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
@@ -67,9 +66,8 @@ var (
 	// ErrLeaseLost means that the worker may have lost the task's lease, so another worker may be
 	// running it.
 	ErrLeaseLost = sdkerr.ErrLeaseLost
-	// ErrDraining means that the worker is shutting down. If the handler now returns an error, the
-	// task is released and the attempt does not count. A handler may also return it by itself, from the
-	// start of the shutdown.
+	// ErrDraining means that the worker is shutting down. The task is then released, and the attempt
+	// does not count. A handler may also return it by itself, from the start of the shutdown.
 	ErrDraining = sdkerr.ErrDraining
 )
 
@@ -100,14 +98,20 @@ type JobError struct {
 	// example, no worker runs its task in its queue.
 	UndoBlocked string
 	// NotCompensated reports that tasks with a compensation may have had an effect and were not
-	// compensated, even if Undo is UNDONE. The job's status lists them. See [UndoUncertain].
+	// compensated, even if Undo is UNDONE. The job's status lists them. See [KeepUncertain].
 	NotCompensated bool
+
+	recorded error // nil unless it is the error of a durable function's call
 }
 
 // Unwrap returns the error that is declared with the code in Cause or Type, for errors.Is and
 // errors.As.
 func (e *JobError) Unwrap() []error {
-	return advice.WithProbe(e, recognize(cmp.Or(e.Cause, e.Type), e.Details))
+	wrapped := recognize(cmp.Or(e.Cause, e.Type), e.Details)
+	if e.recorded != nil {
+		wrapped = append(wrapped, e.recorded)
+	}
+	return wrapped
 }
 
 func (e *JobError) Error() string {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
@@ -21,7 +20,8 @@ import (
 )
 
 // Define turns a new *Task into a durable function. It records the application's source
-// line, so it must be called by the function that the application has called.
+// line, so it must be called by the function that the application has called. Only tests pass false,
+// to record a run as durable.New of release 0.9 did.
 func (internals) Define(task Registrable, strict bool) {
 	t := task.definition().(*taskDef)
 	t.core.function, t.core.strict, t.core.at = true, strict, caller(2)
@@ -82,9 +82,6 @@ func (f internals) DescribeCall(
 	if graph, err = s.overridden(graph); err != nil || len(s.errs) > 0 {
 		return nil, nil, errors.Join(append(s.errs, err)...)
 	}
-	if advisor := advice.Of(ctx); advisor != nil {
-		advisor.Called(graph)
-	}
 	r := &apiv1.JournalRecord{Graph: graph}
 	if o := s.job.Options; o != nil {
 		r.Options = &apiv1.JobOptions{TimeoutMs: o.TimeoutMs, Unique: o.Unique, Attributes: o.Attributes, StartInMs: o.StartInMs}
@@ -131,11 +128,28 @@ func (internals) StepOptions(opts []AnyOption) (o replay.StepOptions, err error)
 	if o.TimeoutMS = s.options.TimeoutMS; slices.Contains(s.unset, "timeout_ms") {
 		o.TimeoutMS = dag.MaxDurationMS
 	}
+	o.KeepUncertain = !s.undoesUncertain(true)
+	s.options.UndoUncertain = false
 	s.options.Retry, s.options.TimeoutMS = dag.Retry{}, 0
 	if retry.CrashLimit != 0 || !reflect.ValueOf(s.options).IsZero() {
-		s.fail("a step takes only Timeout, and Retry without a CrashLimit; for other options, make it a task and use Call")
+		s.fail("a step takes only Timeout, KeepUncertain, and Retry without a CrashLimit; " +
+			"for other options, make it a task and use Call")
 	}
 	return o, errors.Join(append(s.errs, err)...)
+}
+
+// CallError returns the error of a failed call.
+func (internals) CallError(call *replay.Entry) *JobError {
+	e := &JobError{Job: call.Job, State: Failure, Type: call.Err.Type, Message: call.Err.Message}
+	e.Details = decodeDetails(call.Err.Details)
+	e.recorded = call.Recorded()
+	if e.Type == "fanfold.JobCanceled" {
+		e.State = Canceled
+	}
+	if call.CompensationStuck() {
+		e.Undo = "STUCK"
+	}
+	return e
 }
 
 // Address describes the job that a callee leads to. It also returns the input of a job that

@@ -11,7 +11,6 @@ import (
 	"slices"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/warn"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
@@ -87,9 +86,6 @@ func (c clientInternals) Namespace() string { return c.cfg.Namespace }
 
 // HTTPClient returns the client's HTTP client, which may be changed before its first call.
 func (c clientInternals) HTTPClient() *http.Client { return c.http }
-
-// SetAdvisor lets a test watch a client that has made no call yet.
-func (c clientInternals) SetAdvisor(a advice.Advisor) { c.advisor = a }
 
 // DefaultLogger returns the logger for a configuration that has none.
 func (internals) DefaultLogger() *slog.Logger { return warnings() }

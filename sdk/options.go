@@ -108,8 +108,9 @@ type settings struct {
 	unset   []string // options that were explicitly set to none
 	errs    []error
 
-	aboutType reflect.Type
-	strict    bool // StrictConditions
+	aboutType      reflect.Type
+	strict         bool // StrictConditions
+	namesUncertain bool // UndoUncertain or KeepUncertain
 }
 
 func (s *settings) fail(format string, args ...any) {
@@ -163,26 +164,9 @@ func NoRetry() AnyOption { return Retry(RetryPolicy{MaxAttempts: 1}) }
 // or a shutdown has ended its attempt. It overrides [Retry] and [CopySlow]. The task runs again only
 // if its handler asks for that, as with [Snooze], or if its job is retried.
 //
-// A shutdown cancels its context at the end of DrainTimeout, not halfway. A durable function cannot
-// have this option, but the tasks that it calls can.
+// A shutdown lets its handler finish. A durable function cannot have this option, but the tasks that
+// it calls can.
 func AtMostOnce() AnyOption { return func(s *settings) { s.options.AtMostOnce = true } }
-
-// UndoUncertain makes a step compensate every task that may have had an effect without succeeding.
-// Give it once to each task from [WithUndo]:
-//
-//	var Charge = sdk.WithUndo(charge, refund).With(sdk.UndoUncertain())
-//
-// It adds two cases, which are otherwise only listed as not compensated:
-//
-//   - The task ran out of attempts, or failed permanently after an earlier attempt. Any of its errors
-//     may have been a lost response.
-//   - The job continues without the task: [ThenSettled] or [Tolerate] catches its failure, or [Need]
-//     has enough results. It is compensated as soon as its step has finished.
-//
-// Leave it out where such an effect must stay: in a quorum write, or if an order ships although its
-// payment has timed out. If only some steps of a task need the option, give it to [Then], [Each] or
-// durable.Call instead.
-func UndoUncertain() AnyOption { return func(s *settings) { s.options.UndoUncertain = true } }
 
 func (p RetryPolicy) convert(s *settings) dag.Retry {
 	if p.MaxAttempts < 0 || p.MaxAttempts > 10_000 {
@@ -228,9 +212,9 @@ func milliseconds(d time.Duration) int64 {
 }
 
 // Timeout limits the duration of one attempt. When it expires, the handler's context is canceled
-// with context.DeadlineExceeded. A result returned within the next 10 s still counts. After that
-// the attempt fails, but the handler keeps its slot until it returns. Default: none. The resolution
-// is 1 ms.
+// with context.DeadlineExceeded, and the attempt fails. Only a handler that never looks at its context
+// can still succeed, within the next 10 s. A handler keeps its slot until it returns. Default: none.
+// The resolution is 1 ms.
 func Timeout(d time.Duration) AnyOption {
 	checkUnit("Timeout", d)
 	return func(s *settings) {

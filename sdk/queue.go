@@ -111,9 +111,6 @@ func (c *Client) SetQueue(ctx context.Context, name string, s QueueSettings) err
 	case OrderFIFO, OrderStartedFirst:
 		startedFirst := s.Order == OrderStartedFirst
 		set.StartedFirst = &startedFirst
-		if startedFirst && c.advisor != nil {
-			c.advisor.StartedFirst()
-		}
 	default:
 		return fmt.Errorf("sdk: set queue %s: %w: order %q is not fifo or started-first", name, ErrInvalid, s.Order)
 	}

@@ -73,9 +73,6 @@ func (c *Client) SubmitRaw(ctx context.Context, job RawJob, opts ...SubmitOption
 	if err != nil {
 		return "", false, fmt.Errorf("sdk: submit: %w", err)
 	}
-	if c.advisor != nil && !p.hasKey() {
-		c.advisor.SubmittedWithoutKey(worker.InTask(ctx))
-	}
 	if p.onDone != nil {
 		defer func() { p.onDone.call(id, err) }()
 	}
@@ -94,11 +91,6 @@ func (c *Client) SubmitRaw(ctx context.Context, job RawJob, opts ...SubmitOption
 		return "", false, fmt.Errorf("sdk: submit: %w", p.err)
 	}
 	return p.result.Id, p.result.Existing, nil
-}
-
-// hasKey reports whether the cluster would recognize the job if the application submitted it again.
-func (p *submission) hasKey() bool {
-	return p.givenID || p.job.Key != "" || p.job.GetSignal().GetKey() != "" || p.job.GetOptions().GetUnique() != nil
 }
 
 // prepare builds the message of a job that is stored to be submitted later.
@@ -165,9 +157,6 @@ func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOpt
 	}
 	if err := s.checkUTF8(); err != nil {
 		return nil, err
-	}
-	if c.advisor != nil {
-		c.advisor.Prepared(job.Graph, &s.job)
 	}
 	s.job.Graph = job.Graph
 	s.job.Input = input

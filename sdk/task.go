@@ -11,9 +11,9 @@ import (
 	"sync"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
+	"github.com/fanfold/fanfold/sdk/internal/stopsignal"
 	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
 
@@ -21,6 +21,9 @@ import (
 // reporting it, so pass [Key] to external systems as an idempotency key. Errors are retried
 // according to the task's [RetryPolicy], unless [Permanent], [RetryAfter] or [Snooze] says
 // otherwise.
+//
+// A timeout, a shutdown or a lost lease stops a handler by canceling its context. A result that it
+// returns after that is discarded, unless it has never looked at that context.
 type Func[In, Out any] func(ctx context.Context, in In) (Out, error)
 
 // Task is a named handler with typed input and output. It is immutable and safe for concurrent use.
@@ -214,6 +217,7 @@ func (t *taskDef) resolve() []error {
 	t.options, t.defaults = s.options, s.jobDefaults()
 	t.options.PartitionAs = t.core.partitionType(t.options.PartitionBy)
 	t.options.Durable = t.core.function
+	t.options.UndoUncertain = s.undoesUncertain(t.undo != nil)
 	return s.errs
 }
 
@@ -243,10 +247,13 @@ func invokerOf[In, Out any](fn Func[In, Out]) invoker {
 	if fn == nil {
 		return nil
 	}
-	return func(ctx context.Context, input []byte, decode inputDecoder) (any, error) {
+	return func(ctx context.Context, input []byte, decode inputDecoder) (_ any, err error) {
 		var in In
 		if err := decode(ctx, input, &in); err != nil {
 			return nil, err
+		}
+		if u, ok := any(&in).(interface{ lacksResult() bool }); ok && u.lacksResult() {
+			defer failIfResultWasRead(&err)
 		}
 		out, err := fn(ctx, in)
 		if err != nil {
@@ -262,7 +269,7 @@ func (c *taskCore) runner(invoke invoker) Handler {
 	plans := c.out.Kind() == reflect.Struct && c.out.Implements(reflect.TypeFor[planner]())
 	decodeInput := func(ctx context.Context, input []byte, into any) error {
 		if err := decode(input, into); err != nil {
-			return Permanent(taskDecodeError(ctx, "input", input, c.in, err))
+			return NoEffect(taskDecodeError(ctx, "input", input, c.in, err))
 		}
 		if externalIn {
 			keepExternals(ctx, ClientOf(ctx), Log(ctx), Info(ctx).Job, reflect.ValueOf(into).Elem().Interface())
@@ -271,7 +278,9 @@ func (c *taskCore) runner(invoke invoker) Handler {
 	}
 	return func(ctx context.Context, input []byte) ([]byte, error) {
 		serial := serials.Load()
-		out, err := invoke(ctx, input, decodeInput)
+		out, err := stopsignal.Run(ctx, func(ctx context.Context) (any, error) {
+			return invoke(ctx, input, decodeInput)
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -330,73 +339,4 @@ func (c *taskCore) announced() string {
 		return ""
 	}
 	return c.defaults
-}
-
-// Undo is the input of a compensation task. See [WithUndo].
-type Undo[In, Out any] struct {
-	// In is the input of the compensated task.
-	In In `json:"in"`
-	// Out is its result. It is nil unless the task has succeeded, as when it ran out of attempts,
-	// lost its worker or was canceled. It may then have had its effect, or none at all.
-	Out *Out `json:"out,omitempty"`
-	// Key is the idempotency key ([Key]) that the task had. Compensate by it, not by In or Out: it
-	// finds the effect whatever the outcome, and no other.
-	Key string `json:"key"`
-}
-
-// compensation is the compensation of a task, without its types.
-type compensation struct {
-	core    *taskCore
-	options dag.Options
-}
-
-func (u *compensation) step() *dag.Undo {
-	if u == nil {
-		return nil
-	}
-	return &dag.Undo{Task: u.core.name, Types: u.core.types, Options: u.options}
-}
-
-// WithUndo returns a copy of the task do with a compensation, which makes a workflow a saga. Pair
-// each task once, with [UndoUncertain], and use the pair in [Then], [Each] and durable.Call:
-//
-//	var Charge = sdk.WithUndo(
-//		sdk.NewTask("charge", func(ctx context.Context, o Order) (string, error) {
-//			return bank.Charge(ctx, sdk.Key(ctx), o.Total)
-//		}, sdk.Timeout(time.Minute)),
-//		sdk.NewTask("refund", func(ctx context.Context, u sdk.Undo[Order, string]) (bool, error) {
-//			return true, bank.Void(ctx, u.Key)
-//		}, sdk.Timeout(time.Minute)),
-//	).With(sdk.UndoUncertain())
-//
-// Without UndoUncertain, a task that has run out of attempts is not compensated, although each of its
-// errors may have been a lost response. Leave it out in only two cases, where such an effect must
-// stay: a quorum write, and a payment whose timeout you catch in order to ship anyway.
-//
-// undo must find the effect by [Undo.Key], since there may be no result. It must succeed if nothing
-// has happened under that key, and should void the key, so that a late request is rejected. do should
-// return a [Permanent] error only for a clear rejection, such as a declined card. Registering the
-// pair with a worker registers both tasks.
-//
-// When the job fails, is canceled or times out, a compensation job runs undo for every step and map
-// item that may have had an effect, in reverse order. That includes the steps of child jobs. The
-// losing branches of a race ([FirstOf]) are compensated as soon as the race is decided.
-//
-// undo is retried under its own retry policy. If it fails for good, the compensation job enters the
-// dead-letter queue; retrying that job resumes the compensation.
-//
-// A later retry of the saga runs the compensated steps and all steps after them again, with new
-// idempotency keys.
-func WithUndo[In, Out, X any](do *Task[In, Out], undo *Task[Undo[In, Out], X]) *Task[In, Out] {
-	advice.NotePair(do.Name())
-	return &Task[In, Out]{def: do.def.withUndo(undo.def), fn: do.fn}
-}
-
-func (t *taskDef) withUndo(undo *taskDef) *taskDef {
-	if undo.undo != nil {
-		panic(fmt.Sprintf("sdk: %s: task %s is a compensation and cannot have one itself", caller(2), undo.core.name))
-	}
-	c := t.with(nil)
-	c.undo = &compensation{core: undo.core, options: undo.options}
-	return c
 }

@@ -16,9 +16,9 @@ import (
 // fails or is canceled.
 //
 // A checkpoint may have 256 KiB of JSON ([ErrTooLarge]), and a task may save 1 MiB in total,
-// including the results of [Once]. Each call costs a round trip and a log entry, so save after
-// seconds of work rather than after each item. [ErrLeaseLost] and [ErrJobCanceled] mean that the
-// attempt is over. Save panics outside a task.
+// including the results of [Once]. Exceeding that is a permanent error. Each call costs a round trip
+// and a log entry, so save after seconds of work rather than after each item. Save fails once the
+// handler has been stopped, and panics outside a task.
 func Save[T any](ctx context.Context, v T) error {
 	return saveCheckpoint(ctx, v)
 }
@@ -53,22 +53,22 @@ func loadCheckpoint(ctx context.Context, v any) (bool, error) {
 	return doc != nil, nil
 }
 
-// Once is a durable sub-step of an ordinary task. For several side effects, prefer a function of
-// package durable, whose steps each have an idempotency key. Here [Key] is the same in all sub-steps,
-// and a service that gets it twice skips the second request, so append the name:
+// Once is a durable sub-step of an ordinary task, with an idempotency key of its own:
 //
 //	receipt, err := sdk.Once(ctx, "debit", func(ctx context.Context) (string, error) {
-//		return bank.Debit(ctx, sdk.Key(ctx)+"/debit", amount)
+//		return bank.Debit(ctx, sdk.Key(ctx), amount)
 //	})
 //
 // Once runs fn and records the result, and later attempts of the task get that result without
 // running fn. An error is not recorded. fn can run twice if the worker dies before the result is
 // recorded.
 //
-// name identifies the sub-step and must be the same in every attempt. In a loop, include the index:
-// a repeated name returns the first result without running fn, and logs a warning. A name has 1 to
-// 255 bytes, and a task may use 1,000 names. The size limits of [Save] apply. Sub-steps with
-// different names may run concurrently. Once panics outside a task.
+// A compensation finds an effect by the key of its task or step. So in a task from [WithUndo], and in a
+// step with durable.CompensateWithKey, every Once has that key. Give each effect a pair of its own.
+//
+// name identifies the sub-step and must be the same in every attempt. A repeated name is a permanent
+// error, so include the index in a loop. A name has 1 to 255 bytes, and a task may use 1,000 names. The
+// size limits of [Save] apply. Sub-steps may run concurrently. Once panics outside a task.
 func Once[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (T, error) {
 	var out T
 	err := runOnce(ctx, name, func(ctx context.Context) (any, error) { return fn(ctx) }, &out)
@@ -79,7 +79,7 @@ func Once[T any](ctx context.Context, name string, fn func(context.Context) (T, 
 func runOnce(ctx context.Context, name string, fn func(context.Context) (any, error), out any) error {
 	a := worker.SavingAttempt(ctx, "Once")
 	if name == "" || len(name) > 255 {
-		return fmt.Errorf("sdk: once: %w: the name %.40q must have 1 to 255 bytes", ErrInvalid, name)
+		return Permanent(fmt.Errorf("sdk: once: %w: the name %.40q must have 1 to 255 bytes", ErrInvalid, name))
 	}
 	var failed error // fn's error, returned unwrapped
 	doc, err := a.Once(ctx, name, func() ([]byte, error) {
@@ -98,10 +98,6 @@ func runOnce(ctx context.Context, name string, fn func(context.Context) (any, er
 	}
 	if err != nil {
 		return fmt.Errorf("sdk: once %s: %w", name, err)
-	}
-	if a.IsFirstRepeat(name) {
-		a.WarnOfMistake("Once was called again with the same name, and returned the first result without running the function: "+
-			"give each sub-step its own name", "name", name)
 	}
 	return nil
 }

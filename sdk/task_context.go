@@ -7,7 +7,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
@@ -59,8 +58,7 @@ func Headers(ctx context.Context) map[string]string {
 }
 
 // LastAttempt reports whether the running task, or step of a durable function, has no further attempt
-// under its retry policy. A permanent error or a deadline can end it earlier. It is always false with
-// nodes before release 0.5, and panics outside a task.
+// under its retry policy. A permanent error or a deadline can end it earlier. It panics outside a task.
 func LastAttempt(ctx context.Context) bool {
 	a := worker.AttemptOf(ctx, "LastAttempt")
 	attempt, _ := a.Counts()
@@ -73,15 +71,11 @@ func LastAttempt(ctx context.Context) bool {
 // dies before reporting it.
 //
 // The key changes when a retry of the job runs the task from scratch: after the task was
-// compensated, or because a step that it depends on runs again. In a durable function, each step
-// has a key of its own, but the calls of [Once] in a task share one. Key panics outside a task.
+// compensated, or because a step that it depends on runs again. Each step of a durable function
+// has a key of its own, and so has each [Once]. Key panics outside a task.
 func Key(ctx context.Context) string {
 	a := worker.AttemptOf(ctx, "Key")
-	key := a.KeyIn(ctx)
-	if advisor := advice.Of(ctx); advisor != nil {
-		advisor.KeyUsed(key, a.RunningSubStep(ctx))
-	}
-	return key
+	return a.KeyIn(ctx) + a.SubStepSuffix(ctx)
 }
 
 // Fence returns the attempt's fencing token, a number that increases with every lease of the task.

@@ -23,25 +23,44 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
-// permanentError is the wrapper that Permanent adds.
-type permanentError struct{ err error }
+// permanentError is the wrapper that Permanent and NoEffect add.
+type permanentError struct {
+	err      error
+	noEffect bool
+}
 
 func (e *permanentError) Error() string { return e.err.Error() }
 
 func (e *permanentError) Unwrap() error { return e.err }
 
-// Permanent marks an error as non-retryable: the task fails without further attempts.
-// Permanent(nil) returns nil.
-//
-// At a task's first attempt, it also says that the task has had no effect, so that
-// [Client.Repair] may run it under a new key, and a saga does not compensate it. That does not hold
-// if the error's text mentions a timeout, a broken connection or a gateway error. To run a task only
-// once, use [AtMostOnce].
+// Permanent marks an error as non-retryable: the task fails without further attempts. It may still
+// have had its effect, so a saga compensates it. Permanent(nil) returns nil.
 func Permanent(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &permanentError{err}
+	return &permanentError{err: err}
+}
+
+// NoEffect is [Permanent] for a clean rejection, such as a declined card: it also states that this
+// attempt has changed nothing. If that was the task's only attempt, a saga does not compensate it, and
+// [Client.Repair] runs it again without asking. The statement is ignored after a timeout, and after
+// [Save], [Once] or outbox.Transact has stored something. NoEffect(nil) returns nil.
+func NoEffect(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &permanentError{err: err, noEffect: true}
+}
+
+// statesNoEffect does not look into joined errors, of which only one may be a rejection.
+func statesNoEffect(err error) bool {
+	for ; err != nil; err = errors.Unwrap(err) {
+		if permanent, ok := err.(*permanentError); ok && permanent.noEffect {
+			return true
+		}
+	}
+	return false
 }
 
 // delayError carries the delay of RetryAfter, Snooze or RateLimited.
@@ -179,7 +198,9 @@ func failure(err error) *apiv1.Failure {
 	}
 	var permanent *permanentError
 	f.Permanent = errors.As(err, &permanent)
+	f.NoEffect = statesNoEffect(err)
 	f.Discard = discards(err)
+	f.Error.Chain = replay.ChainOf(err)
 	if unreachable, ok := errors.AsType[*worker.UnreachableError](err); ok {
 		f.UnreachableMs = milliseconds(unreachable.Waited)
 	}

@@ -57,7 +57,11 @@ func (c workerClient) Pause(ctx context.Context, failures int, v worker.Verdict)
 }
 
 func (c workerClient) CallForTask(ctx context.Context, call worker.Call) error {
-	return c.retry(ctx, taskCall, call)
+	err := c.retry(ctx, taskCall, call)
+	if errors.Is(err, ErrTooLarge) { // another attempt would repeat its effects, and meet the same limit
+		return Permanent(err)
+	}
+	return err
 }
 
 func (c workerClient) HasView(ctx context.Context, job, view string) (has, denied bool) {

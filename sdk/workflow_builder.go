@@ -41,8 +41,8 @@ func newBuilder(name string, opts []WorkflowOption, at string) *builder {
 	for _, o := range opts {
 		o.workflowOption(&b.defaults)
 	}
-	if b.defaults.options.UndoUncertain { // it would not reach the steps of child jobs
-		b.fail(at, "UndoUncertain is not an option of a workflow: give it to each step that has a compensation")
+	if b.defaults.namesUncertain { // it would not reach the steps of child jobs
+		b.fail(at, "UndoUncertain and KeepUncertain are not options of a workflow: give them to a task or step")
 	}
 	b.failAll(at, b.defaults.errs)
 	b.defaults.errs = nil
@@ -143,7 +143,9 @@ func addStep(in anchor, at string, spec stepSpec) anchor {
 	if spec.list != nil {
 		s.errs = append(s.errs, spec.list)
 	}
+	s.checkUncertain(spec.core.name, spec.undo != nil)
 	b.failAll(at, s.errs)
+	s.options.UndoUncertain = s.undoesUncertain(spec.undo != nil)
 	s.options.PartitionAs = spec.core.partitionType(s.options.PartitionBy)
 	s.options.Durable = spec.core.function || (spec.merge != nil && spec.merge.function)
 	b.defaults.unset = append(b.defaults.unset, s.unset...)

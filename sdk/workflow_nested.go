@@ -55,6 +55,9 @@ func inline(in anchor, at string, g *dag.Graph, tasks []*taskCore, step func(*se
 			}
 		}
 		overlay(&copied.Options, b.defaults.options, s.options)
+		if s.namesUncertain && copied.Undo != nil {
+			copied.Options.UndoUncertain = s.options.UndoUncertain
+		}
 		b.names[copied.Name] = true
 		b.addStep(at, copied)
 	}
@@ -157,7 +160,6 @@ func overlay(o *dag.Options, defaults, given dag.Options) {
 	pick(&o.HardTimeoutMS, defaults.HardTimeoutMS, given.HardTimeoutMS)
 	pick(&o.HeartbeatMS, defaults.HeartbeatMS, given.HeartbeatMS)
 	pick(&o.AtMostOnce, defaults.AtMostOnce, given.AtMostOnce)
-	pick(&o.UndoUncertain, false, given.UndoUncertain)
 	pick(&o.Retry, defaults.Retry, given.Retry)
 }
 

@@ -68,7 +68,7 @@ func TestAdvice_OffersAHeldJobOnlyASafeRewind(t *testing.T) {
 		},
 		"compensation": {
 			removed: func(ctx context.Context) {
-				durable.Compensate(ctx, "charge", double, 1)
+				compensate(ctx, "charge", double, 1)
 				_, _ = durable.Step(ctx, "charge", func(context.Context) (int, error) { return 0, nil })
 			},
 			harm: []string{"drops", "compensation double#2 (entry 3)"},
@@ -137,7 +137,7 @@ func TestAdvice_WithholdsAResendThatDropsACompensation(t *testing.T) {
 		to := sdk.ToJob(submit(w, receiver, 0).ID())
 		sender := func(n int) *sdk.Task[int, int] {
 			return durable.Define("sender", func(ctx context.Context, _ int) (int, error) {
-				durable.Compensate(ctx, "send proceed", double, 0)
+				compensate(ctx, "send proceed", double, 0)
 				_ = durable.Send(ctx, proceed, to, n)
 				return durable.Step(ctx, "ship", func(context.Context) (int, error) {
 					return 0, sdk.RetryAfter(errDeclined, time.Hour)
@@ -158,7 +158,6 @@ func TestAdvice_WithholdsAResendThatDropsACompensation(t *testing.T) {
 
 func TestAdvice_APlainRetryNamesWhatWasNotCompensated(t *testing.T) {
 	inWorld(t, func(w *world) {
-		charge := w.task("charge")
 		loop := durable.Define("loop", func(ctx context.Context, n int) (int, error) {
 			if n < 2 {
 				return 0, durable.Continue(ctx, n+1)
@@ -167,13 +166,13 @@ func TestAdvice_APlainRetryNamesWhatWasNotCompensated(t *testing.T) {
 		})
 		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
 			_, _ = durable.Receive(ctx, proceed, 0)
-			durable.Compensate(ctx, "charge", double, 0)
-			_, _ = durable.Call(ctx, charge, "")
+			compensate(ctx, "charge", double, 0)
+			w.step(ctx, "charge")
 			_, _ = durable.Receive(ctx, proceed, 0)
 			_, _ = durable.Call(ctx, loop, 0)
 			return 0, errDeclined
 		})
-		w.serve(f, loop, charge)
+		w.serve(f, loop)
 		job := submit(w, f, 0)
 		w.send(job.ID(), 1)
 		w.send(job.ID(), 2)

@@ -383,7 +383,7 @@ func TestLink_InAChildJobAsksAgainWhenAnEarlierStepRunsAgain(t *testing.T) {
 func (o *office) retryOrder(approve func(amount sdk.Ref[int64]) sdk.Ref[sdk.Received[bool]]) {
 	var amount atomic.Int64
 	think := durable.Define("think", func(ctx context.Context, _ int) (int64, error) {
-		durable.Compensate(ctx, "quote", double, 0)
+		compensate(ctx, "quote", double, 0)
 		return durable.Step(ctx, "quote", func(context.Context) (int64, error) { return amount.Add(20), nil })
 	})
 	pay := sdk.NewTask("pay", func(_ context.Context, answer sdk.Received[bool]) (int, error) {

@@ -13,7 +13,7 @@ import (
 
 // release returns a function that runs body and then waits for a signal.
 func release(body func(context.Context)) *sdk.Task[int, int] {
-	return durable.New("f", func(ctx context.Context, _ int) (int, error) {
+	return durable.Lenient("f", func(ctx context.Context, _ int) (int, error) {
 		body(ctx)
 		return durable.Receive(ctx, proceed, 0)
 	})
@@ -28,7 +28,7 @@ func TestDeploy_MayAddAndRemoveStepsAndFields(t *testing.T) {
 		}
 		send := sdk.NewTask("send", func(context.Context, v2) (int, error) { return 0, nil })
 		loop := func(names ...string) *sdk.Task[int, int] {
-			return durable.New("f", func(ctx context.Context, _ int) (int, error) {
+			return durable.Lenient("f", func(ctx context.Context, _ int) (int, error) {
 				if len(names) == 2 {
 					_, _ = durable.Call(ctx, sdk.Declare[v1, int]("send"), v1{ID: 1})
 				} else {
@@ -128,12 +128,12 @@ func TestMisuse_FailsTheJobWithAClearError(t *testing.T) {
 			},
 			"a name must be": func(ctx context.Context) error { w.step(ctx, strings.Repeat("x", 256)); return nil },
 			`a compensation is for "chrage"`: func(ctx context.Context) error {
-				durable.Compensate(ctx, "chrage", undo, "")
+				compensate(ctx, "chrage", undo, "")
 				w.step(ctx, "charge")
 				return nil
 			},
 			"a compensation must be an ordinary task": func(ctx context.Context) error {
-				durable.Compensate(ctx, "charge", nap, 1)
+				compensate(ctx, "charge", nap, 1)
 				w.step(ctx, "charge")
 				return nil
 			},
@@ -150,9 +150,9 @@ func TestMisuse_FailsTheJobWithAClearError(t *testing.T) {
 				return err
 			},
 		}
-		f := durable.New("f", func(ctx context.Context, name string) (int, error) { return 0, cases[name](ctx) })
+		f := durable.Lenient("f", func(ctx context.Context, name string) (int, error) { return 0, cases[name](ctx) })
 		recursive := sdk.Declare[int, int]("recursive")
-		w.serve(f, undo, durable.New("recursive", func(ctx context.Context, n int) (int, error) { return durable.Call(ctx, recursive, n) }))
+		w.serve(f, undo, durable.Lenient("recursive", func(ctx context.Context, n int) (int, error) { return durable.Call(ctx, recursive, n) }))
 		for want := range cases {
 			wantFailure(w, submit(w, f, want), want)
 		}

@@ -62,7 +62,7 @@ func TestCompensation_SendsARequestWithoutADeadlock(t *testing.T) {
 				return deposit.Call(ctx, sdk.ClientOf(ctx), to, n, sdk.SignalKey(sdk.Key(ctx)))
 			})
 			f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
-				durable.Compensate(ctx, "take", back, 10)
+				compensate(ctx, "take", back, 10)
 				w.step(ctx, "take")
 				durable.Sleep(ctx, time.Second)
 				return 0, errDeclined

@@ -17,7 +17,7 @@ func TestCancel_CompensatesTheFunctionAndItsCallsInReverse(t *testing.T) {
 	inWorld(t, func(w *world) {
 		undo := w.task("undo")
 		inner := durable.Define("inner", func(ctx context.Context, name string) (int, error) {
-			durable.Compensate(ctx, name, undo, name)
+			compensate(ctx, name, undo, name)
 			w.step(ctx, name)
 			if name == "running" {
 				durable.Sleep(ctx, 24*time.Hour)
@@ -26,11 +26,11 @@ func TestCancel_CompensatesTheFunctionAndItsCallsInReverse(t *testing.T) {
 		})
 		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
 			defer w.step(ctx, "deferred")
+			compensate(ctx, "a", undo, "a")
 			w.step(ctx, "a")
-			durable.Compensate(ctx, "a", undo, "a")
 			_, _ = durable.Call(ctx, inner, "b")
 			_, _ = durable.Call(ctx, nap, 0)
-			durable.Compensate(ctx, "c", undo, "c")
+			compensate(ctx, "c", undo, "c")
 			w.step(ctx, "c")
 			_, err := durable.Call(ctx, inner, "running")
 			w.step(ctx, "too late")
@@ -53,9 +53,9 @@ func TestRetry_RunsAgainOnlyWhatWasCompensatedOrCameLater(t *testing.T) {
 		var fixed atomic.Bool
 		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
 			w.step(ctx, "check")
+			compensate(ctx, "charge", undo, "charge")
 			w.step(ctx, "charge")
 			n, _ := durable.Receive(ctx, proceed, 0)
-			durable.Compensate(ctx, "charge", undo, "charge")
 			return durable.Step(ctx, "ship", func(context.Context) (int, error) {
 				if !fixed.Load() {
 					return 0, sdk.Permanent(errDeclined)
@@ -161,7 +161,7 @@ func TestRace_ALosingFunctionIsCompensated(t *testing.T) {
 	inWorld(t, func(w *world) {
 		undo := w.task("undo")
 		loser := durable.Define("loser", func(ctx context.Context, _ int) (int, error) {
-			durable.Compensate(ctx, "hold", undo, "hold")
+			compensate(ctx, "hold", undo, "hold")
 			w.step(ctx, "hold")
 			return durable.Call(ctx, nap, 1000)
 		})
@@ -249,7 +249,7 @@ func TestCall_ByNameIsCompensatedToo(t *testing.T) {
 		refunds := 0
 		refund := sdk.NewTask("refund", func(context.Context, int) (int, error) { refunds++; return 0, nil })
 		book := durable.Define("book", func(ctx context.Context, n int) (int, error) {
-			durable.Compensate(ctx, "charge", refund, n)
+			compensate(ctx, "charge", refund, n)
 			return durable.Step(ctx, "charge", func(context.Context) (int, error) { return n, nil })
 		})
 		trip := durable.Define("trip", func(ctx context.Context, n int) (int, error) {
@@ -268,7 +268,7 @@ func TestCall_ByNameIsCompensatedToo(t *testing.T) {
 func TestStart_AtTheLimitContinuesWhenAnyCallEnds(t *testing.T) {
 	testrun.Slow(t)
 	inWorld(t, func(w *world) {
-		f := durable.New("f", func(ctx context.Context, _ int) (int, error) {
+		f := durable.Lenient("f", func(ctx context.Context, _ int) (int, error) {
 			for i := range 1000 {
 				if i == 500 {
 					durable.Start(ctx, nap, 10)

@@ -88,7 +88,7 @@ func TestRewind_KeepsNoReceiptOfACompensatedMessage(t *testing.T) {
 		mail := w.task("mail")
 		recall := w.task("recall")
 		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
-			durable.Compensate(ctx, "start mail", recall, "")
+			compensate(ctx, "start mail", recall, "")
 			_, _ = durable.StartDetached(ctx, mail, "")
 			return durable.Step(ctx, "stuck", func(context.Context) (int, error) { return 0, sdk.Snooze(time.Hour) })
 		})

@@ -41,7 +41,7 @@ type program struct {
 }
 
 func generate(r *rand.Rand, n, depth int) (ops []op) {
-	kinds := []string{"step", "step", "refused", "task", "failing task", "map", "all", "race", "nap", "sleep", "signal", "timeout", "saga", "saga after"}
+	kinds := []string{"step", "step", "refused", "task", "failing task", "map", "all", "race", "nap", "sleep", "signal", "timeout", "saga"}
 	if depth > 0 {
 		kinds = append(kinds, "if", "loop", "loop", "function", "function", "fail")
 	}
@@ -140,7 +140,7 @@ func (p *plain) run(ops []op, acc uint32) (_ uint32, err error) {
 			acc = mix(acc, "signal")
 		case "timeout":
 			acc++
-		case "saga", "saga after":
+		case "saga":
 			input := acc
 			p.undo = append(p.undo, func() { p.effect("undo", input) })
 			acc = p.effect(o.Name, acc)
@@ -241,11 +241,8 @@ func (d *interpreter) run(ctx context.Context, ledger int, ops []op, acc uint32)
 				acc++
 			}
 		case "saga":
-			durable.Compensate(ctx, o.Name, remote, effect{ledger, "undo", acc, false})
+			compensate(ctx, o.Name, remote, effect{ledger, "undo", acc, false})
 			acc, err = durable.Step(ctx, o.Name, local)
-		case "saga after":
-			acc, err = durable.Step(ctx, o.Name, local)
-			durable.Compensate(ctx, o.Name, remote, effect{ledger, "undo", e.Acc, false})
 		case "if":
 			acc, err = d.run(ctx, ledger, [][]op{o.Body, o.Else}[acc%2], acc)
 		case "loop":
@@ -318,7 +315,7 @@ func TestDifferential_ACrashAtEveryPoint(t *testing.T) {
 // Exploration must reach the steps of a function, and find the one that forgets its key.
 func TestExplore_FindsAStepThatIsNotIdempotent(t *testing.T) {
 	charges := 0
-	f := durable.New("pay", func(ctx context.Context, _ int) (int, error) {
+	f := durable.Lenient("pay", func(ctx context.Context, _ int) (int, error) {
 		durable.Now(ctx)
 		return durable.Step(ctx, "charge card", func(context.Context) (int, error) { charges++; return 0, nil })
 	})

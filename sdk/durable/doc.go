@@ -25,7 +25,7 @@
 // idempotency key. Pair each task with its compensation once, as [sdk.WithUndo] shows, and call the
 // pairs:
 //
-//	var BookCar = sdk.WithUndo(bookCar, cancelCar).With(sdk.UndoUncertain())
+//	var BookCar = sdk.WithUndo(bookCar, cancelCar)
 //
 //	var Trip = durable.Define("trip", func(ctx context.Context, t Itinerary) (string, error) {
 //		if _, err := durable.Call(ctx, BookFlight, t); err != nil {
@@ -34,11 +34,11 @@
 //		return durable.Call(ctx, BookCar, t)
 //	})
 //
-// A call that fails is compensated before it returns, unless its error says that this is stuck; see
-// [Call]. If the function returns an error, or its job is canceled or times out, its successful
-// calls are compensated in reverse order. A function that returns nil keeps them. For an effect in
-// a [Step], call [CompensateWithKey] before the step. Never compensate in a defer statement, which
-// cannot run an operation once the job is canceled.
+// A call that fails is compensated before it returns. If the function returns an error, or its job is
+// canceled or times out, its successful calls are compensated in reverse order, back to the latest
+// [Commit]. A function that returns nil keeps them. For an effect in a [Step], call
+// [CompensateWithKey] before the step. Never compensate in a defer statement, which cannot run an
+// operation once the job is canceled.
 //
 // # Deadlines
 //
@@ -47,10 +47,7 @@
 //
 //	receipt, err := durable.Call(ctx, Charge, order, sdk.JobTimeout(time.Minute))
 //
-// Before you try an alternative after that error, check that its Undo is not "STUCK"; see [Call].
-//
-// To race calls against each other or a timer, use [First], and cancel the losers; see
-// [Future.Cancel]. Waits ignore the deadline of their context.
+// To race calls against each other or a timer, use [First]. Waits ignore the deadline of their context.
 //
 // # Callbacks
 //
@@ -67,12 +64,9 @@
 // Use the operations only on the function's own goroutine, and not inside a step. They panic if their
 // context does not come from a durable function.
 //
-// The error of a step or call comes from the journal, so errors.Is finds only what
-// [sdk.DeclareError] has declared.
-//
 // After each wait, a function joins the back of its queue. So that a backlog does not leave every
 // job half done, give its queues [sdk.OrderStartedFirst].
 //
-// Test a function with sdktest.Run and go test -v, which shows warnings about unsafe forms. The
-// guide is docs/guides/functions.md.
+// Test a function with sdktest.Explore, and check it with durablevet. The guide is
+// docs/guides/functions.md.
 package durable

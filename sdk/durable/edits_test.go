@@ -134,7 +134,7 @@ func editedRelease(release int) sdk.Registrable {
 				out, _ = durable.Call(ctx, pure, mix(acc, o.Name))
 				return out
 			case "saga":
-				durable.Compensate(ctx, o.Name, undo, "")
+				compensate(ctx, o.Name, undo, "")
 			}
 			out, _ = durable.Step(ctx, o.Name, func(context.Context) (uint32, error) {
 				time.Sleep(500 * time.Millisecond) // so that workers are lost inside steps too

@@ -61,7 +61,7 @@ func TestFork_TakesOverNothingThatWasCompensated(t *testing.T) {
 		refund := w.task("refund")
 		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
 			w.step(ctx, "load")
-			durable.Compensate(ctx, "charge", refund, "")
+			compensate(ctx, "charge", refund, "")
 			w.step(ctx, "charge")
 			w.step(ctx, "ship")
 			return 0, errDeclined

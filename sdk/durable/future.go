@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"iter"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -43,11 +42,10 @@ func newFuture[T any](entry *replay.Entry, signal string) *Future[T] {
 
 // Call runs a task, a workflow or another function as a child job, on any worker, and returns its
 // result. However much the child does, it is one entry in the journal. If the child fails or is
-// canceled, the error is an [*sdk.JobError], which Call returns after the child's compensation. A
-// task whose effect must not stay then should come from [sdk.WithUndo], with [sdk.UndoUncertain].
-//
-// If that compensation has failed for good, the error's Undo is "STUCK", and the effect is still
-// there. Check that before you try an alternative, such as another card.
+// canceled, the error is an [*sdk.JobError], which Call returns after the child's compensation. If
+// that is stuck, Call waits until an operator has repaired it, so that the function cannot pay with a
+// second card while the first is charged. If the operator deletes the compensation job instead, the
+// error's Undo is "STUCK".
 //
 // The options can be those of steps, such as [sdk.Queue], and [sdk.JobTimeout], [sdk.RunIn],
 // [sdk.Attributes] and [sdk.Unique] with the conflict policy wait. Use JobTimeout as the call's
@@ -62,8 +60,8 @@ func Call[In, Out any](ctx context.Context, u sdk.Unit[In, Out], in In, opts ...
 // waits, and is canceled if the function ends first. While 1,000 calls are running, Start waits for
 // any of them to end.
 //
-// A function must wait for each call, which keeps its effect, or cancel it, which compensates it;
-// see [Future.Cancel]. For a job that is to outlive the function, use [StartDetached].
+// A function must wait for each call or cancel it. It keeps the effects of those whose outcomes it
+// takes, and the others are compensated when it ends. For a job that is to outlive the function, use [StartDetached].
 func Start[In, Out any](ctx context.Context, u sdk.Unit[In, Out], in In, opts ...sdk.SubmitOption) *Future[Out] {
 	call := start(ctx, u, u.Name(), in, opts)
 	executionOf(ctx, "Start").CheckResult(call, reflect.TypeFor[Out]())
@@ -109,27 +107,12 @@ func (f *future) get(ctx context.Context) error {
 		f.err = signalError(f.signal, x.Receive(f.signal, 0, decoder(ctx, "signal", f.into)).Err)
 	default:
 		x.Get(f.entry, decoder(ctx, "result", f.into))
-		f.err = callError(f.entry)
-		if watch := x.Advice(); watch != nil && f.err != nil {
-			watch.Returned(f.err, f.entry.Err.Type, f.entry.Err.Message)
+		if f.entry.Err != nil {
+			f.err = sdkInternals.CallError(f.entry)
 		}
 	}
 	f.done = true
 	return f.err
-}
-
-func callError(e *replay.Entry) error {
-	if e.Err == nil {
-		return nil
-	}
-	err := &sdk.JobError{Job: e.Job, State: sdk.Failure, Type: e.Err.Type, Message: e.Err.Message, Details: detailsOf(e.Err)}
-	if err.Type == "fanfold.JobCanceled" {
-		err.State = sdk.Canceled
-	}
-	if e.CompensationStuck() {
-		err.Undo = "STUCK"
-	}
-	return err
 }
 
 // Cancel cancels and compensates a call whose outcome the function has not taken. Give the call's
@@ -144,13 +127,13 @@ func callError(e *replay.Entry) error {
 //
 // A running call is stopped and compensates itself, and the function does not wait for that. But the
 // call may have succeeded first, as on a busy worker. It is then compensated when the function returns
-// or continues as new, and the job waits until that has finished or is stuck. If it has no
-// compensation, or the cluster is below version 10, the job's log gets a warning instead.
+// or continues as new, or at [Commit], and the job waits until that has finished or is stuck. If it has
+// no compensation, the job's log gets a warning instead.
 //
 // Cancel does not undo a call that Get, [All], [First] or [Completed] gives to the function, before
 // or after Cancel. To have such a call compensated, return an error. So call Get after Cancel only
 // if you handle both outcomes: an error that matches [sdk.ErrJobCanceled], once the call is
-// compensated or stuck (see [Call]), or the result of a call that has succeeded first, whose effect
+// compensated or its Undo is "STUCK", or the result of a call that has succeeded first, whose effect
 // then stays. The same holds for All.
 //
 // Cancel does nothing to a timer or a signal.
@@ -194,6 +177,7 @@ func getAll(ctx context.Context, all []*future) (first error) {
 
 // Completed yields calls, with their positions, in the order in which they finish. Their Get then returns
 // at once. Unlike a loop around [First], it takes any number of calls and adds nothing to the journal.
+// The calls that are left when the loop breaks are like the losers of First.
 //
 //	for i, call := range durable.Completed(ctx, calls...) {
 //		result, err := call.Get(ctx)
@@ -209,8 +193,9 @@ func Completed[T any](ctx context.Context, calls ...*Future[T]) iter.Seq2[int, *
 
 // First waits until one of up to 1,000 futures has finished, with a value or an error, and returns its
 // position (a select). If several have, it is the one that finished first. The journal records the
-// choice. The other calls keep running, and may have succeeded too. Call [Future.Cancel] on each
-// whose effect must not stay.
+// choice. The other calls keep running. Those whose outcomes the function never takes are compensated
+// when it ends, unless they have [sdk.KeepUncertain]; [Future.Cancel] stops one sooner. A future of
+// [Next] can win only once, so call Next in each iteration of a loop.
 //
 //	paid := durable.Next(ctx, Paid)
 //	if durable.First(ctx, paid, durable.After(ctx, time.Hour)) == 0 {
@@ -236,28 +221,15 @@ func waitOnce(ctx context.Context, name string, futures []Awaitable) int {
 			return i
 		}
 		if f.entry == nil && f.done { // it has its signal, and must not consume another
-			x.Warn("First got a future of Next that already has its signal, and so wins again: " +
+			x.NewHazard("First got a future of Next that already has its signal, and so would win again: " +
 				"call Next in each iteration")
 			return i
 		}
 		cases[i] = replay.Case{Entry: f.entry, Signal: f.signal, Into: decoder(ctx, "signal", f.into)}
 	}
-	reportTimedSignals(x, cases)
 	winner, failure := x.First(name, cases)
 	if f := futures[winner].untyped(); f.entry == nil {
 		f.done, f.err = true, signalError(f.signal, failure)
 	}
 	return winner
-}
-
-// reportTimedSignals lets a test see a First that is a Receive with a timeout.
-func reportTimedSignals(x *replay.Execution, cases []replay.Case) {
-	if x.Advice() == nil || !slices.ContainsFunc(cases, replay.Case.IsTimer) {
-		return
-	}
-	for _, c := range cases {
-		if c.Entry == nil {
-			x.Advice().Receiving(c.Signal)
-		}
-	}
 }

@@ -25,7 +25,7 @@ var (
 	double  = sdk.NewTask("double", func(_ context.Context, n int) (int, error) { return 2 * n, nil })
 	decline = sdk.NewTask("decline", func(context.Context, int) (int, error) { return 0, sdk.Permanent(errDeclined) })
 	// nap returns its input after that many minutes.
-	nap = durable.New("nap", func(ctx context.Context, minutes int) (int, error) {
+	nap = durable.Lenient("nap", func(ctx context.Context, minutes int) (int, error) {
 		durable.Sleep(ctx, time.Duration(minutes)*time.Minute)
 		return minutes, nil
 	})
@@ -66,6 +66,11 @@ func (w *world) step(ctx context.Context, name string) {
 		w.note(ctx, name)
 		return 1, nil
 	})
+}
+
+// compensate registers a compensation for the next step, with an input that does not depend on its key.
+func compensate[In, Out any](ctx context.Context, step string, task *sdk.Task[In, Out], in In) {
+	durable.CompensateWithKey(ctx, step, task, func(string) In { return in })
 }
 
 // task returns a task whose effect is its name and its input.

@@ -150,7 +150,7 @@ func (f *ledgerFleet) do(ctx context.Context, release codeRelease, o op, e effec
 	case "saga":
 		undo := e
 		undo.Name = effectName("undo", o.Name)
-		durable.Compensate(ctx, o.Kind+" "+o.Name, remoteEffect, undo)
+		compensate(ctx, o.Kind+" "+o.Name, remoteEffect, undo)
 	}
 	return durable.Step(ctx, o.Kind+" "+o.Name, func(ctx context.Context) (uint32, error) {
 		repeated := f.books.ledger(e.Ledger).knows(sdk.Key(ctx))

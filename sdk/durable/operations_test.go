@@ -251,7 +251,7 @@ func TestRequest_EachCallerGetsItsReply(t *testing.T) {
 
 func TestContinue_StartsAnEmptyJournalAndKeepsSignals(t *testing.T) {
 	inWorld(t, func(w *world) {
-		f := durable.New("f", func(ctx context.Context, got []int) ([]int, error) {
+		f := durable.Lenient("f", func(ctx context.Context, got []int) ([]int, error) {
 			w.step(ctx, "poll")
 			durable.Start(ctx, nap, 1000)
 			n, _ := durable.Receive(ctx, proceed, 0)
@@ -283,7 +283,7 @@ func TestValues_MayBeLargeAndAreEncrypted(t *testing.T) {
 		w.must(err)
 		w.ConfigureClients(func(cfg *sdk.ClientConfig) { cfg.Codec = codec })
 		echo := sdk.NewTask("echo", func(_ context.Context, s string) (string, error) { return s, nil })
-		f := durable.New("f", func(ctx context.Context, seed string) (sizes []int, _ error) {
+		f := durable.Lenient("f", func(ctx context.Context, seed string) (sizes []int, _ error) {
 			for _, n := range []int{1, 20_000, 100_000} {
 				s, _ := durable.Step(ctx, "make", func(context.Context) (string, error) { return strings.Repeat(seed, n), nil })
 				s, _ = durable.Call(ctx, echo, s)

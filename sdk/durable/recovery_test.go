@@ -58,7 +58,8 @@ func TestKeys_DependOnlyOnTheTopLevelJobAndThePath(t *testing.T) {
 				if run == 0 {
 					return 0, durable.Continue(ctx, 1)
 				}
-				durable.Compensate(ctx, "pay", refund, "c")
+				compensate(ctx, "hold", refund, "c")
+				_, _ = durable.Step(ctx, "hold", func(context.Context) (int, error) { return 0, nil })
 				_, _ = durable.Call(ctx, pay, "c")
 				return 0, sdk.Permanent(errDeclined)
 			})
@@ -135,7 +136,7 @@ func TestCompensate_HoldsBeforeAnEffectThatCouldNotBeUndone(t *testing.T) {
 		undo := sdk.NewTask("undo", func(context.Context, string) (int, error) { return 0, nil })
 		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
 			for _, name := range []string{"a", "b"} {
-				durable.Compensate(ctx, name, undo, strings.Repeat("x", 32<<20))
+				compensate(ctx, name, undo, strings.Repeat("x", 32<<20))
 				w.step(ctx, name)
 			}
 			return 0, nil
@@ -181,7 +182,7 @@ func TestProblems_LastAsLongAsTheirCauses(t *testing.T) {
 			return durable.Step(ctx, "sync", func(context.Context) (int, error) { return unlessRepaired(errors.New("503")) })
 		})
 		saga := durable.Define("saga", func(ctx context.Context, _ int) (int, error) {
-			durable.Compensate(ctx, "charge", refund, 0)
+			compensate(ctx, "charge", refund, 0)
 			w.step(ctx, "charge")
 			return 0, sdk.Permanent(errDeclined)
 		})

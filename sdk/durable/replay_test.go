@@ -17,7 +17,7 @@ func passing[In any](w *world, in In) []func(context.Context) {
 		func(ctx context.Context) { _, _ = durable.Call(ctx, sdk.Declare[In, int]("send"), in) },
 		func(ctx context.Context) { durable.Start(ctx, sdk.Declare[In, int]("unserved"), in) },
 		func(ctx context.Context) {
-			durable.Compensate(ctx, "a", sdk.Declare[In, int]("send"), in)
+			compensate(ctx, "a", sdk.Declare[In, int]("send"), in)
 			w.step(ctx, "a")
 		},
 	}
@@ -75,7 +75,7 @@ func TestReplay_DoesNotSetAViewBack(t *testing.T) {
 			return seen.Value
 		}
 		var counts []int
-		f := durable.New("f", func(ctx context.Context, _ int) (int, error) {
+		f := durable.Lenient("f", func(ctx context.Context, _ int) (int, error) {
 			if len(counts) > 0 { // as after a deploy
 				_ = added.Publish(ctx, 7)
 			}
@@ -101,7 +101,7 @@ func TestReplay_DoesNotSetAViewBack(t *testing.T) {
 
 func TestStep_EachAttemptGetsAFreshDeadline(t *testing.T) {
 	inWorld(t, func(w *world) {
-		f := durable.New("f", func(ctx context.Context, _ int) (int, error) {
+		f := durable.Lenient("f", func(ctx context.Context, _ int) (int, error) {
 			ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 			defer cancel()
 			durable.Sleep(ctx, time.Second) // short enough to stay in memory

@@ -17,13 +17,13 @@ func TestRewind_HeldJobKeepsItsKeyInboxCallsAndCompensations(t *testing.T) {
 	inWorld(t, func(w *world) {
 		refund := w.task("refund")
 		gift := durable.Define("gift", func(ctx context.Context, _ int) (int, error) {
-			durable.Compensate(ctx, "gift", refund, "gift")
+			compensate(ctx, "gift", refund, "gift")
 			w.step(ctx, "gift")
 			return 0, nil
 		})
 		version := func(bad bool) *sdk.Task[int, int] {
 			return durable.Define("f", func(ctx context.Context, _ int) (int, error) {
-				durable.Compensate(ctx, "charge", refund, "charge")
+				compensate(ctx, "charge", refund, "charge")
 				w.step(ctx, "charge")
 				early := durable.Start(ctx, nap, 1)
 				if bad && durable.Changed(ctx, "gift") {
@@ -74,7 +74,7 @@ func TestRewind_WaitsForAStuckCompensationOfARemovedCall(t *testing.T) {
 					return 0, nil
 				})
 				gift := durable.Define("gift", func(ctx context.Context, _ int) (int, error) {
-					durable.Compensate(ctx, "gift", refund, "")
+					compensate(ctx, "gift", refund, "")
 					w.step(ctx, "gift")
 					return 0, nil
 				})
@@ -175,7 +175,8 @@ func TestRewind_CalledFunctionResumesItsFamily(t *testing.T) {
 		refund := w.task("refund")
 		top := durable.Define("top", func(ctx context.Context, saga bool) (int, error) {
 			if saga {
-				durable.Compensate(ctx, "middle", refund, "")
+				compensate(ctx, "hold", refund, "")
+				_, _ = durable.Step(ctx, "hold", func(context.Context) (int, error) { return 0, nil })
 			}
 			return durable.Call(ctx, middle, 0)
 		})
@@ -212,7 +213,7 @@ func TestRewind_WaitsForTheCompensationOfARemovedCall(t *testing.T) {
 			return 0, nil
 		})
 		book := durable.Define("book", func(ctx context.Context, _ int) (int, error) {
-			durable.Compensate(ctx, "reserve", release, 0)
+			compensate(ctx, "reserve", release, 0)
 			w.step(ctx, "reserve")
 			return 0, nil
 		})

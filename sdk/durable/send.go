@@ -20,7 +20,7 @@ import (
 // matches [sdk.ErrNotFound] or [sdk.ErrConflict] if no job can take it; others are retried like those
 // of a [Step]. The step's name is "send" and that of the signal. It uses [sdk.ClientOf].
 //
-// In a function from [Define], it waits at a quota or a full inbox, without a slot.
+// It waits at a quota or a full inbox, without a slot.
 //
 // That wait has a backoff of up to about 30 seconds. It uses up attempts only if the recipient with
 // the full inbox is itself waiting for the sender, or if a request has already waited for its
@@ -87,7 +87,7 @@ func (m message) send(ctx context.Context) (id string, err error) {
 	if code, refused := strings.CutPrefix(e.Err.Type, replay.RefusedPrefix); refused {
 		return "", fmt.Errorf("%s: %w", m.step, sdkInternals.Refusal(code, e.Err.Message))
 	}
-	return "", &StepError{Step: m.step, Type: e.Err.Type, Message: e.Err.Message, Details: detailsOf(e.Err)}
+	return "", stepError(m.step, e)
 }
 
 func (m message) call(ctx context.Context, out any) error {

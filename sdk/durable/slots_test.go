@@ -35,7 +35,7 @@ func TestStep_LendsItsSlotButNeverRunsWithoutOne(t *testing.T) {
 	inWorld(t, func(w *world) {
 		const slots, short, slow, steps = 2, 100, 12, 3
 		var inFunction, inStep gauge
-		f := durable.New("f", func(ctx context.Context, d time.Duration) (n int, err error) {
+		f := durable.Lenient("f", func(ctx context.Context, d time.Duration) (n int, err error) {
 			defer inFunction.enter()()
 			for i := 0; i < steps && err == nil; i++ {
 				n, err = durable.Step(ctx, "count", func(context.Context) (int, error) {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
@@ -26,8 +25,7 @@ import (
 //
 // An error or panic of fn is retried like that of a task, under the function's retry policy. When the
 // error is permanent or no attempt is left, it is recorded, and Step returns it as a [*StepError].
-// errors.Is finds the original error in that only if [sdk.DeclareError] has declared it. A step that
-// has failed may still have had its effect; see [CompensateWithKey].
+// A step that has failed may still have had its effect; see [CompensateWithKey].
 //
 // A step has no timeout by default, so one that hangs stops its job. Give the function an
 // [sdk.Timeout], which applies to each attempt of a step, or use [StepWith].
@@ -38,7 +36,8 @@ func Step[T any](ctx context.Context, name string, fn func(context.Context) (T, 
 }
 
 // StepWith is like [Step], with an [sdk.Retry] policy and an [sdk.Timeout] that replace those of the
-// function. The function's crash limit, hard timeout and heartbeat timeout still apply.
+// function. The function's crash limit, hard timeout and heartbeat timeout still apply. It also takes
+// [sdk.KeepUncertain].
 func StepWith[T any](ctx context.Context, name string, fn func(context.Context) (T, error), opts ...sdk.AnyOption) (T, error) {
 	var out T
 	err := step(ctx, name, stepOptions(ctx, name, opts), func(ctx context.Context) (any, error) { return fn(ctx) }, &out)
@@ -84,31 +83,39 @@ func step(ctx context.Context, name string, opts replay.StepOptions, fn func(con
 		}
 		return sdkInternals.EncodeValue(ctx, "result", t, v)
 	}
-	e := x.Step(ctx, name, opts, run, decoder(ctx, "result", into)).Err
-	if e == nil {
-		return nil
+	if e := x.Step(ctx, name, opts, run, decoder(ctx, "result", into)); e.Err != nil {
+		return stepError(name, e)
 	}
-	err := &StepError{Step: name, Type: e.Type, Message: e.Message, Details: detailsOf(e)}
-	if watch := x.Advice(); watch != nil {
-		watch.Returned(err, e.Type, e.Message)
-	}
-	return err
+	return nil
 }
 
-// StepError is the recorded error of a step. It is the same in the first run and in a replay, so it
-// does not wrap the original error, unless that is declared with [sdk.DeclareError].
+// StepError is the recorded error of a step, which is the same in the first run and in a replay.
+// errors.Is finds an error in it if the original wrapped one with the same type and text. errors.As
+// finds only the types that [sdk.DeclareErrorType] has declared.
 type StepError struct {
 	Step    string
 	Type    string // code of a declared error, or else Go type of the error
 	Message string
 	Details any // the fields of a declared error type, as decoded JSON
+
+	recorded error
+}
+
+func stepError(name string, e *replay.Entry) *StepError {
+	return &StepError{
+		Step: name, Type: e.Err.Type, Message: e.Err.Message, Details: detailsOf(e.Err), recorded: e.Recorded(),
+	}
 }
 
 func (e *StepError) Error() string { return "step " + e.Step + ": " + e.Message }
 
-// Unwrap returns the error that is declared with the code in Type, for errors.Is and errors.As.
+// Unwrap is for errors.Is and errors.As.
 func (e *StepError) Unwrap() []error {
-	return advice.WithProbe(e, (&sdk.JobError{Type: e.Type, Details: e.Details}).Unwrap())
+	wrapped := (&sdk.JobError{Type: e.Type, Details: e.Details}).Unwrap()
+	if e.recorded != nil {
+		wrapped = append(wrapped, e.recorded)
+	}
+	return wrapped
 }
 
 func detailsOf(e *apiv1.TaskError) (details any) {

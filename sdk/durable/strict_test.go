@@ -65,7 +65,7 @@ func TestHold_KeepsTheJobUntilFittingCodeReturns(t *testing.T) {
 		refund := w.task("refund")
 		pay := func(how string) *sdk.Task[int, int] {
 			return strict(func(ctx context.Context) {
-				durable.Compensate(ctx, how, refund, sdk.Info(ctx).Job)
+				compensate(ctx, how, refund, sdk.Info(ctx).Job)
 				w.step(ctx, how)
 			}, sdk.Retry(sdk.RetryPolicy{MaxAttempts: 1, Deadline: time.Minute}))
 		}
@@ -133,7 +133,7 @@ func TestChanged_AppliesOnlyFromWhereTheJournalEnds(t *testing.T) {
 }
 
 func TestFirst_AWaitingEntityGetsANewKindOfRequest(t *testing.T) {
-	for _, declare := range []constructor{durable.New[int, int], durable.Define[int, int]} {
+	for _, declare := range []constructor{durable.Lenient[int, int], durable.Define[int, int]} {
 		for _, deployAfter := range []time.Duration{0, time.Minute} {
 			inWorld(t, func(w *world) {
 				older := account(declare, deposit)
@@ -252,7 +252,7 @@ func TestHazards_HoldAStrictFunctionAndWarnAnother(t *testing.T) {
 		}
 		body := func(ctx context.Context, name string) (int, error) { cases[name](ctx); return 1, nil }
 		hazardRuns++
-		holds, warns := durable.Define("holds", body), durable.New(fmt.Sprint("warns", hazardRuns), body)
+		holds, warns := durable.Define("holds", body), durable.Lenient(fmt.Sprint("warns", hazardRuns), body)
 		w.serve(holds)
 		w.StartWorker(sdk.WorkerConfig{Logger: slog.New(slog.NewTextHandler(lockedLog{w}, nil))}, warns)
 		for want := range cases {
@@ -303,7 +303,7 @@ func TestLateSignal_StartsAnotherJobOnlyIfItCarriesASubmission(t *testing.T) {
 			durable.Sleep(ctx, 5*time.Second)
 			return 0, nil
 		}
-		order, lenient := durable.Define("order", body), durable.New("lenient", body)
+		order, lenient := durable.Define("order", body), durable.Lenient("lenient", body)
 		w.serve(order, lenient)
 		for _, c := range []struct {
 			f       *sdk.Task[int, int]

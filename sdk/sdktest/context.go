@@ -8,7 +8,6 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
@@ -51,12 +50,12 @@ func Context(t testing.TB, opts ...ContextOption) context.Context {
 		Fence: &apiv1.Fence{Index: uint64(attempt)}, Task: &apiv1.Task{Shard: info.Shard},
 		Job: cmp.Or(info.Job, sdk.NewJobID()), Workflow: cmp.Or(info.Workflow, name), Step: cmp.Or(info.Step, name), Kind: name,
 		Attempt: uint32(attempt), Crashes: uint32(info.Crashes), Queue: cmp.Or(info.Queue, "default"),
-		Schedule: info.Schedule, Headers: c.headers,
+		Schedule: info.Schedule, Headers: c.headers, V12Rules: true,
 	}
 	if !info.Tick.IsZero() {
 		task.TickMs = info.Tick.UnixMilli()
 	}
 	logger := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	worker := sdk.NewWorker(NewClient(t), sdk.WorkerConfig{Name: cmp.Or(info.Worker, "test"), Logger: logger})
-	return private.Of(worker).Context(advice.With(ctx, advisorOf(t, warnerOf(t))), task)
+	return private.Of(worker).Context(ctx, task)
 }

@@ -125,9 +125,6 @@ func (c *coverage) verdict(s *script) string {
 	name("never failed or canceled, because a handler submits them (explore each by itself)",
 		slices.Sorted(maps.Keys(c.submitted)))
 	name("skipped", s.skip)
-	if !s.thorough {
-		name("not tried without sdktest.Thorough", extraKinds)
-	}
 	return strings.Join(parts, "; ")
 }
 

@@ -116,19 +116,22 @@ func TestFunctions_ARefundWaitsForTheChargeOfAWorkerThatIsCutOff(t *testing.T) {
 				charge := sdk.NewTask("charge", work)
 				refund := sdk.NewTask("refund", func(context.Context, int) (int, error) { events <- "refund"; return 0, nil })
 				order := durable.Define("order", func(ctx context.Context, _ int) (int, error) {
-					if how != "no compensation" {
-						durable.Compensate(ctx, "charge", refund, 0)
+					if how != "no compensation" && how != "call" {
+						durable.CompensateWithKey(ctx, "charge", refund, func(string) int { return 0 })
 					}
 					switch how {
 					case "call":
-						return durable.Call(ctx, charge, 0)
+						return durable.Call(ctx, sdk.WithUndo(charge, sdk.Declare[sdk.Undo[int, int], int]("void")), 0)
 					case "step after a wait":
 						durable.Sleep(ctx, time.Second)
 					}
 					return durable.Step(ctx, "charge", func(ctx context.Context) (int, error) { return work(ctx, 0) })
 				})
 				w := c.StartWorker(sdk.WorkerConfig{}, order, charge)
-				c.StartWorker(sdk.WorkerConfig{}, refund)
+				void := sdk.NewTask("void", func(ctx context.Context, _ sdk.Undo[int, int]) (int, error) {
+					return refund.Func()(ctx, 0)
+				})
+				c.StartWorker(sdk.WorkerConfig{}, refund, void)
 				job, err := order.Submit(t.Context(), c.Client(), 0)
 				if err != nil {
 					t.Fatal(err)

@@ -12,7 +12,7 @@
 //   - Starting at another date: [StartClockAt].
 //   - Mocking a task: [Fake].
 //   - Injecting task failures: [FailFirst], [LoseLease].
-//   - Trying every failure point: [Explore] with [Thorough], [Replay].
+//   - Trying every failure point: [Explore], [Replay].
 //
 // # Testing a handler or a producer
 //

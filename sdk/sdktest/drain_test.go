@@ -19,7 +19,7 @@ var (
 	// mailing has one attempt, so its correct handler passes only if a drain uses none.
 	mailing   = sdk.Declare[int, int]("mailing", sdk.Retry(sdk.RetryPolicy{MaxAttempts: 1}))
 	onlyDrain = []sdktest.Option{
-		sdktest.Thorough(), skipBasicFaults, sdktest.SkipFaults("stall", "lost-response", "lost-ack"),
+		skipBasicFaults, sdktest.SkipFaults("stall", "lost-response", "lost-ack"),
 	}
 )
 
@@ -126,7 +126,7 @@ func TestDrain_IsTheOnlyFaultThatFindsALoopWhichReturnsSuccess(t *testing.T) {
 				return check(out, nil)
 			}
 			return scenario
-		}, append(opts, sdktest.Thorough())...)
+		}, opts...)
 	}
 	if found := explore(false); found == nil || found.Schedule != "mailing:drain" {
 		t.Fatalf("found %v, want mailing:drain", found)

@@ -16,7 +16,6 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
@@ -40,7 +39,6 @@ func NewClient(t testing.TB) *sdk.Client {
 		t.Log("sdktest: waiting for a job needs a cluster: use Run or NewCluster; closing the client")
 		client.Close()
 	})
-	private.Of(client).SetAdvisor(advisorOf(t, warnerOf(t)))
 	recorders.Store(client, r)
 	t.Cleanup(func() {
 		recorders.Delete(client)

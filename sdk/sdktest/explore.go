@@ -37,8 +37,7 @@ func (c *Counterexample) Error() string {
 
 // Explore runs a workflow once without faults and then once for each failure point, and calls the
 // scenario's check after each run. It fails the test with the first schedule of faults that breaks
-// the check. setup is called before each run. Pass the option [Thorough]: without it, Explore misses
-// late writes, lost responses, repeated submissions and work that a deploy cuts short.
+// the check. setup is called before each run.
 //
 // A fault is written step:kind, as in "charge:crash". The kinds are:
 //
@@ -48,15 +47,32 @@ func (c *Counterexample) Error() string {
 //   - cancel: the job is canceled after the handler has run, before it reports.
 //   - cancel-before: the job is canceled after the step is dispatched, before the handler runs.
 //   - redrive: like fail, and then the failed job is retried.
-//
-// [Thorough] adds further kinds.
+//   - stall: the attempt loses its lease before its handler or step runs, and runs once the job has
+//     finished without it. Its context is still live, unless the task must not overlap, as in a
+//     saga. A further run then also cancels the job.
+//   - lost-response: the handler runs, the attempt fails, and the job is canceled in the backoff.
+//   - lost-ack: a job that a handler submits with [sdk.ClientOf] is stored, but the answer is
+//     withheld until the call gives up, for at most a minute. The point is written step@submit.
+//   - drain: the context of a running handler or step is canceled with [sdk.ErrDraining], as at a
+//     deploy. At-most-once tasks never get it.
 //
 // A durable function has a point for each step, as in "order/charge", and one for each of its
 // attempts, which end when it waits.
 //
 // Steps that run only after a fault, such as compensations, get a second fault. Compensations, and
-// jobs that a handler submits, get only the faults that they can survive: crash and retry.
-// See also [Depth] and [SkipFaults]. The restrictions of [Run] apply.
+// jobs that a handler submits, get only the faults that they can survive: crash, retry, stall and
+// drain. See also [Depth] and [SkipFaults]. The restrictions of [Run] apply.
+//
+// A drain comes at the handler's first call of its context's Err or Done, or after 8 ms if that is
+// sooner. Its next attempt is drained later: at the next call, or after twice the time. From the 32nd
+// call on, the count doubles too. That repeats until an attempt succeeds, for at most a tenth of the
+// job's timeout or of a pending timer. Calls on a derived context are not counted, so test doubles that
+// get one must take some time.
+//
+// The check waits for the jobs that handlers have submitted, for up to two minutes after their start
+// times, or two seconds with [RealTime]. Afterwards each durable function is replayed, and fails the
+// test if it acts differently. The handlers of each [sdk.Fold] are called again, with a warning if the
+// result depends on the grouping of the items.
 //
 // Explore logs what it has covered, which go test -v shows: a row for each step, and a verdict that
 // names the gaps. All workers share the handlers of one setup, so it cannot find a step that relies
@@ -138,11 +154,6 @@ func runScenario[In, Out any](
 			covered.gaps[gap] = true
 		}
 		err = replayAll(context.Background(), s.registrables(unit), r.finished)
-		if err != nil && !s.thorough { // such a test passed in earlier releases
-			s.logf(t, "warning: %v", err)
-			covered.gaps["a function is not deterministic"] = true
-			err = nil
-		}
 	}
 	config.enter(t, func(t *testing.T, calls *userCalls) {
 		if !config.realTime() {
@@ -159,8 +170,6 @@ func runScenario[In, Out any](
 			t.Fatal("sdktest: pass RealTime to Explore itself, not in the scenario")
 		case !s.start.Equal(config.start):
 			t.Fatal("sdktest: pass StartClockAt to Explore itself, not in the scenario")
-		case s.thorough != config.thorough:
-			t.Fatal("sdktest: pass Thorough to Explore itself, not in the scenario")
 		}
 		s.plan = p
 		s.baseline = len(p.schedule) == 0
@@ -193,10 +202,6 @@ func runScenario[In, Out any](
 
 // extend returns the schedules that add one fault to that of a finished run.
 func (s *script) extend(p *plan, explored map[string]bool) (schedules [][]string) {
-	kinds := basicKinds
-	if s.thorough {
-		kinds = faultKinds
-	}
 	// Parallel steps start in any order; sorting keeps the first counterexample stable.
 	slices.SortFunc(p.reached, func(a, b point) int { return cmp.Or(cmp.Compare(a.nth, b.nth), cmp.Compare(a.path, b.path)) })
 	for _, at := range p.reached {
@@ -209,7 +214,7 @@ func (s *script) extend(p *plan, explored map[string]bool) (schedules [][]string
 			continue
 		}
 		explored[at.path] = true
-		for _, kind := range kinds {
+		for _, kind := range faultKinds {
 			if s.tries(at, kind) {
 				schedules = append(schedules, append(slices.Clip(p.schedule), at.String()+":"+kind))
 			}
@@ -223,34 +228,6 @@ func (s *script) tries(at point, kind string) bool {
 	skipped := slices.Contains(s.skip, kind) || slices.Contains(s.skip, at.path+":"+kind)
 	return at.admits(kind) && at.suits(kind) && !skipped
 }
-
-// Thorough adds four kinds of fault to [Explore]. Pass it to Explore itself, not in a [Scenario].
-//
-//   - stall: the attempt loses its lease before its handler or step runs, and runs once the job has
-//     finished without it. Its context is still live, unless the task must not overlap, as in a
-//     saga. A further run then also cancels the job. Compensations get this fault too.
-//   - lost-response: the handler runs, the attempt fails, and the job is canceled in the backoff.
-//   - lost-ack: a job that a handler submits with [sdk.ClientOf] is stored, but the answer is
-//     withheld until the call gives up, for at most a minute. The point is written step@submit.
-//   - drain: the context of a running handler or step is canceled with [sdk.ErrDraining], as at a
-//     deploy. A result counts, and an error requeues the task without using an attempt.
-//     Compensations and submitted jobs get this fault too, and at-most-once tasks never do.
-//
-// A last attempt gets only stall and drain. The check also waits for the jobs that handlers have
-// submitted, for up to two minutes after their start times. With [RealTime], both limits are two
-// seconds. A function that acts differently in a replay fails the test instead of logging a warning.
-//
-// A drain comes at the handler's first call of its context's Err or Done, or after 8 ms if that is
-// sooner. If the handler returns an error, its next attempt is drained later: at the next call, or
-// after twice the time. From the 32nd call on, the count doubles too. That repeats until an attempt
-// succeeds or returns before its drain, for at most a tenth of the job's timeout or of a pending timer.
-// Calls on a derived context are not counted, so test doubles that get one must take some time. The
-// verdict names the handlers that have met one of these limits. A handler that takes no time and
-// ignores its context is never drained, which the verdict counts as a fault without effect.
-//
-// In [Run] and [Try] too, Thorough calls the handlers of each [sdk.Fold] again after the job, and
-// logs a warning if the result depends on the grouping of the items.
-func Thorough() Option { return func(s *script) { s.thorough = true } }
 
 // Depth makes [Explore] try every sequence of up to n faults. Default 1.
 func Depth(n int) Option {
@@ -282,8 +259,6 @@ func Replay(schedule string) Option {
 		faults := strings.FieldsFunc(schedule, func(r rune) bool { return r == ',' || r == ' ' })
 		for _, f := range faults {
 			s.checkFault(f)
-			_, kind, _ := strings.Cut(f, ":")
-			s.thorough = s.thorough || slices.Contains(extraKinds, kind)
 		}
 		s.plan = newPlan(faults)
 	}

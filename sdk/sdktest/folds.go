@@ -22,8 +22,8 @@ import (
 )
 
 // A small test's list fits into one node of a fold's tree, so a handler that is not associative
-// passes it. One node of each fold is therefore computed again from two parts. That needs Thorough,
-// because a test may count the calls of its handlers.
+// passes it. One node of each fold is therefore computed again from two parts. Only Explore does
+// that, because another test may count the calls of its handlers.
 
 type foldID struct{ workflow, step string }
 
@@ -81,8 +81,8 @@ func (h *harness) graphOf(ctx context.Context, job string) (*dag.Graph, error) {
 // findHandlers reads the job's graph, because a fold of one node never runs its merge task.
 func (h *harness) findHandlers(ctx context.Context, f *foldSample) error {
 	switch {
-	case !h.script.thorough:
-		return errors.New("add the option sdktest.Thorough()")
+	case h.script.plan == nil:
+		return errors.New("use sdktest.Explore")
 	case h.script.realTime():
 		return errors.New("with RealTime, further calls could have real effects")
 	}

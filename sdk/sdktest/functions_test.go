@@ -160,7 +160,7 @@ func TestFunctions_Limits(t *testing.T) {
 			return sum, err
 		})
 		//lint:ignore SA1019 at this limit New fails the job, whereas Define holds it
-		timers := durable.New("timers", func(ctx context.Context, n int) (int, error) {
+		timers := durable.Define("timers", func(ctx context.Context, n int) (int, error) {
 			for range n - 1 {
 				durable.After(ctx, time.Hour)
 			}
@@ -171,7 +171,7 @@ func TestFunctions_Limits(t *testing.T) {
 		undo := sdk.NewTask("undo", func(context.Context, int) (int64, error) { return undone.Add(1), nil })
 		saga := durable.Define("saga", func(ctx context.Context, n int) (int, error) {
 			for i := range n {
-				durable.Compensate(ctx, "do", undo, i)
+				durable.CompensateWithKey(ctx, "do", undo, func(string) int { return i })
 				_, _ = durable.Step(ctx, "do", func(context.Context) (int, error) { return i, nil })
 			}
 			return n, nil

@@ -30,8 +30,7 @@ type script struct {
 	plan       *plan // nil: no faults are scheduled
 	depth      int
 	skip       []string
-	strict     bool // see StrictTypes
-	thorough   bool
+	strict     bool              // see StrictTypes
 	baseline   bool              // no faults are scheduled, so functions and folds are checked afterward
 	onLog      func(text string) // for the tests of this package
 	err        error

@@ -8,12 +8,11 @@ import (
 	"sync"
 )
 
-// The kinds of fault, in the order in which they are explored. [Explore] and [Thorough] describe
-// them.
+// The kinds of fault, in the order in which they are explored. [Explore] describes them. Replay can
+// inject a basic one anywhere.
 var (
 	basicKinds = []string{"crash", "retry", "fail", "cancel", "cancel-before", "redrive"}
-	extraKinds = []string{"stall", "lost-response", "lost-ack", "drain"} // only with Thorough
-	faultKinds = slices.Concat(basicKinds, extraKinds)
+	faultKinds = append(slices.Clip(basicKinds), "stall", "lost-response", "lost-ack", "drain")
 )
 
 // place is the part of a job that a point is an execution of.

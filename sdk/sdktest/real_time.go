@@ -55,7 +55,7 @@ func (s *script) startCluster(t *testing.T) (_ *Cluster, stop func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.warnIn(t)
+	c.warn = warnerOf(t)
 	return c, func() {
 		c.Close()
 		emptyPools()

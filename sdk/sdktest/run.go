@@ -118,7 +118,7 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 		settled: make(chan struct{}), folds: map[foldID]*foldSample{},
 	}
 	h.tasks = tasksOf(h.units)
-	if s.thorough && s.plan != nil {
+	if s.plan != nil {
 		c.ConfigureClients((&lostAcks{script: s}).install) // from here on, those of the workers
 	}
 	needs := needsOf(graph, options)

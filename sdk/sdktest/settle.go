@@ -38,13 +38,13 @@ func (h *harness) settle(ctx context.Context) {
 // maxFollowUpAttempts ends the wait for a job that polls, each of whose attempts is a failure point.
 const maxFollowUpAttempts = 50
 
-// awaitFollowUps waits, with Thorough, for the jobs that handlers have submitted, because a
+// awaitFollowUps waits, under Explore, for the jobs that handlers have submitted, because a
 // duplicate shows only when it runs. They may be endless, so it returns the workflows of those that
 // it has given up on.
 func (h *harness) awaitFollowUps(ctx context.Context) (unfinished []string) {
 	p := h.script.pace
 	unfinished, lastStart := h.runningJobs(ctx)
-	if !h.script.thorough {
+	if h.script.plan == nil {
 		return unfinished
 	}
 	began := time.Now()

@@ -6,9 +6,6 @@ import (
 	"os"
 	"sync"
 	"testing"
-
-	"github.com/fanfold/fanfold/sdk/internal/advice"
-	"github.com/fanfold/fanfold/sdk/internal/advisor"
 )
 
 // printed has the warnings that the process has written to standard error.
@@ -43,17 +40,4 @@ func warnerOf(t testing.TB) func(text string) {
 func hidesLog() bool {
 	verbose := flag.Lookup("test.v")
 	return verbose != nil && verbose.Value.String() == "false"
-}
-
-// advisorOf returns what warns a test of unsafe forms.
-func advisorOf(t testing.TB, warn func(text string)) advice.Advisor {
-	a := advisor.New(warn)
-	t.Cleanup(a.Close)
-	return a
-}
-
-// warnIn sends the cluster's warnings to a test. Precondition: it has no clients yet.
-func (c *Cluster) warnIn(t testing.TB) {
-	c.warn = warnerOf(t)
-	c.advisor = advisorOf(t, c.warn)
 }

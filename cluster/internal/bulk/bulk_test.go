@@ -159,7 +159,7 @@ func TestBulk_StopsAndKeepsToItsPreview(t *testing.T) {
 func TestBulk_LeavesCompensationsAlone(t *testing.T) {
 	run(t, 1, func(t *testing.T, s *site) {
 		order := durable.Define("order", func(ctx context.Context, n int) (int, error) {
-			durable.Compensate(ctx, "charge", unserved, n)
+			durable.CompensateWithKey(ctx, "charge", unserved, func(string) int { return n })
 			if _, err := durable.Step(ctx, "charge", func(context.Context) (int, error) { return n, nil }); err != nil {
 				return 0, err
 			}

@@ -38,7 +38,7 @@ func TestReimburse_GetsTheSecondApproversAnswerDespiteFaults(t *testing.T) {
 			}
 			return err
 		}}
-	}, sdktest.Thorough(), sdktest.SkipFaults("fail", "cancel", "cancel-before", "lost-response"))
+	}, sdktest.SkipFaults("fail", "cancel", "cancel-before", "lost-response"))
 }
 
 func TestSignOff_KeepsWaitingAfterAFailedReminder(t *testing.T) {

@@ -74,7 +74,7 @@ func booking(bug string) application {
 		return order, record(order, effect{Kind: "balance", Key: key, Value: -price})
 	})
 	reserve := durable.Define("reserve", func(ctx context.Context, order int) (int, error) {
-		durable.Compensate(ctx, "pay", refund, order)
+		durable.CompensateWithKey(ctx, "pay", refund, func(string) int { return order })
 		_, err := durable.Step(ctx, "pay", func(ctx context.Context) (int, error) {
 			return order, record(order, effect{Kind: "balance", Key: sdk.Key(ctx), Value: price})
 		})

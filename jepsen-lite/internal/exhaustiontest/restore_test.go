@@ -49,7 +49,8 @@ func TestRestore_RepeatsNoEffectUnderAnotherKey(t *testing.T) {
 	many := sdk.NewWorkflow("many", func(in sdk.Ref[[]string]) sdk.Ref[[]string] { return sdk.EachJob(in, one) })
 	saga := durable.Define("saga", func(ctx context.Context, id string) (string, error) {
 		<-afterPoint
-		durable.Compensate(ctx, "pay", pay, "refund "+id)
+		durable.CompensateWithKey(ctx, "hold", pay, func(string) string { return "refund " + id })
+		_, _ = durable.Step(ctx, "hold", func(context.Context) (int, error) { return 0, nil })
 		_, _ = durable.Call(ctx, pay, "call "+id)
 		_, _ = durable.Call(ctx, many, []string{"item 1 " + id, "item 2 " + id})
 		return "", sdk.Permanent(errors.New("out of stock"))

@@ -173,7 +173,7 @@ func TestSaga_IsMovedButNotStalled(t *testing.T) {
 	w := newWorld(t, plan{})
 	undo := w.task("undo")
 	saga := durable.Define("saga", func(ctx context.Context, n int) (int, error) {
-		durable.Compensate(ctx, "a", undo, n)
+		durable.CompensateWithKey(ctx, "a", undo, func(string) int { return n })
 		return w.twoSteps(ctx, n)
 	}, oneAttempt)
 	w.startWorkers(saga, undo)

@@ -76,12 +76,13 @@ func (r reader) entries(ctx context.Context, task *apiv1.Assignment) error {
 		if x == nil {
 			x = &apiv1.JournalExcerpt{
 				Id: page.JournalId, Count: page.Count, Run: page.Run,
-				Begun: page.Begun, HasReceipts: page.HasReceipts, Resend: page.Resend,
+				Begun: page.Begun, HasReceipts: page.HasReceipts, Resend: page.Resend, Lenient: page.Lenient,
 			}
 			if running := page.Current; running != nil { // a deploy will find it recorded or drained
 				x.Begun = &apiv1.JournalEntry{Name: running.Name, Occurrence: running.Occurrence}
 			}
 			task.Journal, task.Undone = x, page.Undone
+			task.V12Rules = page.V12Rules
 		} else if page.JournalId != x.Id || len(page.Entries) == 0 {
 			return ErrChanged
 		}

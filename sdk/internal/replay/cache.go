@@ -129,6 +129,9 @@ func (c *Cache) Close() {
 // park ends the attempt with an outcome, after a last write if w is not nil. It returns when
 // another attempt has resumed the execution. The function is known to wait for at least atLeast.
 func (x *Execution) park(w *apiv1.JournalWrite, o Outcome, atLeast time.Duration) {
+	if len(w.GetAwait()) > 0 {
+		x.checkNotLate()
+	}
 	x.stopIfDry()
 	grace := graceOf(len(x.entries))
 	if atLeast > grace || (x.id == 0 && w == nil) { // without a journal, nothing tells whether the job is still the same

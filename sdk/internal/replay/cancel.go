@@ -8,20 +8,23 @@ import (
 
 // A call can succeed before its function gets to cancel it, as when the function waits for a slot.
 // Cancel cannot compensate it then, because a later Get must still return its result. So the end of
-// the run compensates the canceled calls that the function was never given. Nothing about that is
-// recorded before: a replay performs the same operations, and so finds the same calls.
+// the run compensates the canceled calls that the function was never given, and likewise the losers of
+// its races. Nothing about that is recorded before: a replay performs the same operations, and so
+// finds the same calls.
 
 // callState is what the end of a run needs to know about a call.
 type callState struct {
 	canceled bool // by the function
 	got      bool // Get has returned its outcome
 	won      bool // First or Completed has told the function that it has finished
-	hasUndo  bool // its graph has a task with a compensation
-	isPlain  bool // its graph has neither that nor a function
+	isPlain  bool // its graph has neither a task with a compensation nor a function
+	keeps    bool // its compensations have sdk.KeepUncertain
 	undoable bool // it has finished, and its child job has something to compensate
-	// warnTest shows a warning at the line that has canceled or else started the call. It is nil
-	// outside of tests.
-	warnTest func(text string)
+}
+
+// isUnclaimedCall reports whether an entry is a call of this job whose outcome the function lacks.
+func (e *Entry) isUnclaimedCall() bool {
+	return e.kind == kindCall && (!e.copied || e.kept) && !e.call.given()
 }
 
 // given reports whether the function knows of the call's outcome, and so is responsible for it.
@@ -41,12 +44,6 @@ func (x *Execution) Cancel(e *Entry) {
 		return
 	}
 	e.call.canceled = true
-	if x.advice != nil {
-		e.call.warnTest = x.advice.Here()
-		if e.call.hasUndo && e.call.got && !e.call.won && e.Err == nil {
-			x.advice.CanceledAfterResult()
-		}
-	}
 	x.cancelIfRunning(n)
 }
 
@@ -59,33 +56,18 @@ func (x *Execution) cancelIfRunning(n uint64) {
 	}
 }
 
-// noteGet is called when Get is about to return the outcome of an entry.
-func (x *Execution) noteGet(e *Entry) {
-	if x.advice != nil && e.call.hasUndo && e.call.canceled && !e.call.given() {
-		x.advice.GotAfterCancel()
-	}
-	e.call.got = true
-}
-
 // settleCalls is called when a run ends. If a canceled call has to be compensated, it suspends the
 // function until then, and does not return. The next attempt replays the function, and finds that
 // call failed.
 func (x *Execution) settleCalls(fails bool) {
-	var canceled, dropped []*Entry
+	var canceled []*Entry
 	for _, e := range x.entries {
+		hasLost := x.v12Rules && e.attended && !e.call.isPlain && !e.call.keeps
 		switch {
-		case e.kind != kindCall || (e.copied && !e.kept) || e.call.given():
+		case !e.isUnclaimedCall():
 		case fails && !e.call.isPlain: // the compensation of the job covers it
-		case e.call.canceled:
+		case e.call.canceled, hasLost:
 			canceled = append(canceled, e)
-		case e.call.hasUndo && e.Err == nil:
-			dropped = append(dropped, e)
-		}
-	}
-	for _, e := range canceled {
-		if e.call.isPlain && e.call.warnTest != nil { // in a test, the cancellation is usually in time
-			e.call.warnTest("this call has no compensation, so its effect stays if it succeeds before it is " +
-				"canceled, as on a busy worker: give it one with sdk.WithUndo, unless it has no effect")
 		}
 	}
 	succeeded := x.succeededAmong(canceled)
@@ -93,10 +75,9 @@ func (x *Execution) settleCalls(fails bool) {
 		x.compensate(succeeded)
 	}
 	for _, e := range succeeded {
-		x.warnOfCanceled(e)
-	}
-	for _, e := range dropped {
-		x.warnOfDropped(e)
+		if e.call.canceled {
+			x.warnOfCanceled(e)
+		}
 	}
 }
 
@@ -139,18 +120,4 @@ func (x *Execution) warnOfCanceled(e *Entry) {
 			"no compensation, or its job was purged"
 	}
 	x.host().WarnOfCall(text, e.name, e.Job)
-}
-
-// warnOfDropped is for a call that has lost a race, and that the function has neither canceled nor
-// waited for since. It may have meant to keep the effect, so nothing is compensated.
-func (x *Execution) warnOfDropped(e *Entry) {
-	const text = "the function ends without the outcome of a call, whose effect stays if it has already " +
-		"succeeded: call Cancel to have it compensated, or Get to keep it"
-	wasRunning := x.ranAtDispatch(e.number) || e.number > x.host().Assignment().GetJournal().GetCount()
-	if e.finished || !wasRunning {
-		x.host().WarnOfCall(text, e.name, e.Job)
-	}
-	if e.call.warnTest != nil {
-		e.call.warnTest(text)
-	}
 }

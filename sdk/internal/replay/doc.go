@@ -14,8 +14,7 @@
 //     come as far as an earlier attempt.
 //   - A new entry is pending until a write has sent it to the cluster. Calls, timers and
 //     compensations stay pending until the function runs a step, waits or returns, or until 100
-//     entries or 128 KiB are pending. A compensation for something that has already happened is
-//     written at once.
+//     entries or 128 KiB are pending.
 //   - A step gets its entry when it succeeds or fails for good. After an error that will be
 //     retried, the attempt ends, and the body sees nothing. The next attempt runs the step again.
 //     When no attempt is left, the cluster records the error, and the body then gets it.
@@ -33,13 +32,14 @@
 //     deviation and then a mismatch (fit.go).
 //   - A strict function, which durable.Define creates, holds its job at a deviation or a mismatch:
 //     the attempt ends with a HeldError, and the cluster offers the job again until a worker's code
-//     fits. Any other function fails at a mismatch, and only warns of a deviation. The entries that
-//     it then inserts are flagged as added.
+//     fits. A run that durable.New of an earlier release has recorded stays lenient: it fails at a
+//     mismatch, and only warns of a deviation. The entries that it then inserts are flagged as added.
 //   - A marker is an entry that records a decision of the code, such as the answer of
 //     durable.Changed (changes.go).
 //   - A dry run replays a journal without effects, to test whether code fits it (dry_run.go).
 //   - A call is given to the function when Get, First or Completed tells it that the call has
-//     finished. The end of a run compensates the canceled calls that were not given (cancel.go).
+//     finished. The end of a run compensates the calls that were not given (cancel.go), and a
+//     commit makes final those that were (commit.go).
 //
 // # Example
 //

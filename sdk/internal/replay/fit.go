@@ -127,6 +127,13 @@ func (x *Execution) Hazard(text string) {
 	x.Warn(text)
 }
 
+// NewHazard is Hazard, except where the journal shows that the function has already gone on.
+func (x *Execution) NewHazard(text string) {
+	if !x.behind() {
+		x.Hazard(text)
+	}
+}
+
 // Effect is Hazard for something that a dry run must not do.
 func (x *Execution) Effect(text string) {
 	if x.Hazard(text); x.dry != nil {

@@ -64,6 +64,8 @@ type Entry struct {
 	kept      bool // it is copied only in that a repair has changed the function's input since
 	skippable bool // it follows a failure that a repair has removed, so the function may never reach it
 
+	final, spent, noEffect bool // as in apiv1.JournalEntry
+
 	question []byte // the ID of a question
 
 	met      bool // the function has reached it
@@ -109,7 +111,15 @@ type journal struct {
 	pendingBytes int
 	lastGraph    []byte // of the pending records
 	cancels      []uint64
+	spent, final []uint64 // as in apiv1.JournalWrite
+	commitAt     uint64   // its Commit
+
+	committed   uint64 // as in apiv1.JournalExcerpt
+	finalBefore uint64 // this many entries from the start need no further commit
 }
+
+// hasMarks reports whether the next write has to mark earlier entries.
+func (j *journal) hasMarks() bool { return len(j.spent) > 0 || j.commitAt > 0 }
 
 // add appends an entry to the copy.
 func (j *journal) add(e *Entry) {
@@ -141,7 +151,7 @@ func (x *Execution) merge(all []*apiv1.JournalEntry) {
 		if m.Number == x.written+1 {
 			x.add(&Entry{identity: identity{m.Name, m.Occurrence}, x: x, kind: m.Kind, sum: m.Sum,
 				added: m.Added, copied: m.Copied, delayMS: m.DelayMs, question: m.Question, Job: m.Job,
-				kept: m.Kept, skippable: m.Skippable})
+				kept: m.Kept, skippable: m.Skippable, final: m.Final, spent: m.Spent})
 			x.written++
 			if m.Kind == kindCompensation && (!m.Copied || m.Kept) {
 				x.undoBytes += m.Size
@@ -150,7 +160,9 @@ func (x *Execution) merge(all []*apiv1.JournalEntry) {
 		if m.Number == 0 || m.Number > x.written {
 			continue
 		}
-		if e := x.entries[m.Number-1]; !e.finished && (m.State == "SUCCESS" || m.State == "FAILURE") {
+		e := x.entries[m.Number-1]
+		e.noEffect = m.NoEffect
+		if !e.finished && (m.State == "SUCCESS" || m.State == "FAILURE") {
 			e.finished, e.value, e.large, e.winner, e.Err, e.Job = true, m.Value, m.Large, int(m.Winner), m.Error, m.Job
 			e.won, e.order = m.Won, m.Order
 			e.call.undoable = m.Undoable
@@ -172,6 +184,7 @@ var errReset = errors.New("the journal has changed while it was read")
 func (x *Execution) catchUp(awaited []uint64) {
 	now := x.host().Assignment().GetJournal()
 	x.id, x.run = now.GetId(), now.GetRun()
+	x.committed = now.GetCommitted()
 	if x.strict {
 		x.begun = now.GetBegun()
 		x.batch.offered = slices.Clone(now.GetSignals())
@@ -289,7 +302,7 @@ func (x *Execution) append(id identity, r *apiv1.JournalRecord) *Entry {
 
 // flush writes what is pending, if there is anything.
 func (x *Execution) flush() {
-	if len(x.pending)+len(x.cancels) > 0 || x.host().HasReplies() {
+	if len(x.pending)+len(x.cancels) > 0 || x.hasMarks() || x.host().HasReplies() {
 		x.write(&apiv1.JournalWrite{})
 	}
 }
@@ -300,8 +313,15 @@ func (x *Execution) write(w *apiv1.JournalWrite) {
 	x.PublishViews()
 	w.Replies = x.takeReplies()
 	w.After, w.Records, w.Cancel, w.Strict = x.written, x.pending, x.cancels, x.strict
+	w.Spent = x.spent
+	w.Final = x.final
+	w.Commit = x.commitAt
 	x.commit(w)
 	x.pending, x.pendingBytes, x.lastGraph, x.cancels = nil, 0, nil, nil
+	x.committed = max(x.committed, x.commitAt)
+	x.spent = nil
+	x.final = nil
+	x.commitAt = 0
 }
 
 // commit sends a complete write, and returns when the cluster has it.

@@ -87,15 +87,6 @@ func (x *Execution) checkOrder(e *Entry, cursor uint64) {
 	}
 }
 
-// begin is called when the function reaches a step or call. If compensations were registered ahead
-// for the next step or call, it stops the function unless one of them has this name.
-func (x *Execution) begin(name string) {
-	if len(x.expected) > 0 && !slices.Contains(x.expected, name) {
-		x.Fail(&MisuseError{fmt.Sprintf("a compensation is for %q, but no earlier step or call has that name, and the next one is %q", x.expected[0], name)})
-	}
-	x.expected = slices.DeleteFunc(x.expected, func(other string) bool { return other == name })
-}
-
 // decode gives the function the value of a finished entry.
 func (x *Execution) decode(e *Entry, doc []byte, into Decoder) {
 	if err := into(doc); err != nil {
@@ -107,72 +98,15 @@ func (x *Execution) decode(e *Entry, doc []byte, into Decoder) {
 func (x *Execution) Start(name string, r *apiv1.JournalRecord, input *Input) *Entry {
 	x.enter(name)
 	defer x.leave()
-	x.begin(name)
-	x.keepPromise(identity{name: name})
+	x.begin(identity{name: name})
 	r.Kind = kindCall
 	hasUndo := bytes.Contains(r.Graph, []byte(`"undo":`))
 	isPlain := !hasUndo && !bytes.Contains(r.Graph, []byte(`"durable":`))
+	keeps := hasUndo && !bytes.Contains(r.Graph, []byte(`"undo_uncertain":`))
 	e := x.findOrAppend(name, r, input)
-	e.call.hasUndo = hasUndo
 	e.call.isPlain = isPlain
-	if hasUndo && x.advice != nil {
-		e.call.warnTest = x.advice.Here()
-	}
-	x.latest[name] = e.number
+	e.call.keeps = keeps
 	return e
-}
-
-// Compensate registers a compensation for the step or call with the name undoes. The record has the
-// graph of its task.
-func (x *Execution) Compensate(name, undoes string, r *apiv1.JournalRecord, input *Input) {
-	x.enter(name)
-	defer x.leave()
-	r.Kind, r.Undoes = kindCompensation, x.latest[undoes]
-	x.findOrAppend(name, r, input)
-	if r.Undoes == 0 {
-		x.expect(undoes)
-		return
-	}
-	x.warnIfLate(r.Undoes)
-	x.flush() // the effect exists already
-}
-
-// NextKey returns the idempotency key of the next step with a name, for a compensation that is about to be
-// registered with CompensateNext.
-func (x *Execution) NextKey(step, compensation string) string {
-	x.enter(compensation)
-	defer x.leave()
-	id := identity{step, x.counts[step] + 1}
-	if step == compensation { // operations of all kinds share one count for each name
-		id.occurrence++
-	}
-	x.promised = append(x.promised, id)
-	return x.host().Key() + (&RunningStep{identity: id, run: x.run}).KeySuffix()
-}
-
-// CompensateNext is Compensate for the next step with the name undoes, even if there is an earlier one.
-func (x *Execution) CompensateNext(name, undoes string, r *apiv1.JournalRecord, input *Input) {
-	x.enter(name)
-	defer x.leave()
-	r.Kind = kindCompensation
-	if missed := x.missedStep(undoes); missed != 0 {
-		r.Cases = []*apiv1.JournalCase{{Entry: missed}}
-	}
-	x.findOrAppend(name, r, input)
-	x.expect(undoes)
-}
-
-// keepPromise is called when the function reaches a step or call. If NextKey has given a
-// compensation the key of the next step with this name, it stops the function unless this is that
-// step. The compensation would otherwise refer to a key that was never used.
-func (x *Execution) keepPromise(id identity) {
-	for _, promised := range x.promised {
-		if promised.name == id.name && promised != id {
-			x.Fail(&MisuseError{fmt.Sprintf("a compensation has the key of step %q, so the next operation with that "+
-				"name must be a Step", id.name)})
-		}
-	}
-	x.promised = slices.DeleteFunc(x.promised, func(promised identity) bool { return promised == id })
 }
 
 func (x *Execution) findOrAppend(name string, r *apiv1.JournalRecord, input *Input) *Entry {
@@ -298,7 +232,7 @@ func (x *Execution) Get(e *Entry, into Decoder) {
 	x.enter(e.name)
 	defer x.leave()
 	x.await([]uint64{x.numberOf(e)}, 0)
-	x.noteGet(e)
+	e.call.got = true
 	switch {
 	case e.Err != nil:
 		x.see(e)

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/advice"
 )
 
 // Host is one attempt of a function's task, on a worker.
@@ -17,6 +16,8 @@ type Host interface {
 	Assignment() *apiv1.Assignment
 	// Strict reports whether the function holds its job when it does not fit; see fit.go.
 	Strict() bool
+	// ClusterVersion returns the version that came with the latest assignment.
+	ClusterVersion() uint32
 	// Write completes w with the attempt's identity, and waits until the cluster has committed it.
 	// If yield is true, the function should suspend before it does more.
 	Write(w *apiv1.JournalWrite) (yield bool, err error)
@@ -60,6 +61,8 @@ type Outcome struct {
 	Final bool
 	// Step is the step that has failed with Err, or nil.
 	Step *apiv1.JournalRecord
+	// Returned has the failed entries whose errors Err wraps.
+	Returned []uint64
 	// Suspended reports that the cluster has ended the lease, so the attempt needs no report.
 	Suspended bool
 }
@@ -93,8 +96,9 @@ type Execution struct {
 	ctx    context.Context // the function's; canceled when the execution must end
 	cancel context.CancelCauseFunc
 	strict bool
-	dry    *DryRun    // nil on a worker
-	advice advice.Run // nil outside of tests
+	dry    *DryRun // nil on a worker
+
+	v12Rules bool // see apiv1.Assignment
 
 	mu      sync.Mutex
 	turn    atomic.Pointer[turn] // the latest; changed under mu
@@ -108,19 +112,15 @@ type Execution struct {
 	journal
 	yield    bool              // suspend before the next new entry
 	counts   map[string]uint64 // operations so far, by name
-	latest   map[string]uint64 // the number of the latest step or call, by name
-	expected []string          // the names that compensations have announced for the next step or call
+	latest   map[string]uint64 // the number of the latest step, by name
+	ahead    []compensation    // those whose steps the function has not reached
+	failed   *failedStep       // nil unless the latest operation was one
 	seen     []uint64          // failed calls whose errors the function has got since its last new entry
 	promised []identity        // the steps whose keys compensations have got
 	changes  map[string]*change
 	batch    signalBatch
 	warned   bool               // of a deviation
 	deferred *deferredOperation // nil unless the latest operation ran during a panic
-
-	compensatesLate bool // it has registered a compensation after its step or call
-	// warnOfExpected shows a warning at the line that has last added to expected. It is nil outside of
-	// tests.
-	warnOfExpected func(text string)
 }
 
 // Run runs one attempt of a function: it resumes its parked execution or starts another, and returns
@@ -134,9 +134,7 @@ func Run(ctx context.Context, host Host, cache *Cache, input []byte, handler Han
 	if !resumed {
 		x = &Execution{cache: cache, key: key, counts: map[string]uint64{}, latest: map[string]uint64{}}
 		x.strict, x.dry = host.Strict(), dryRunOf(ctx)
-		if advisor := advice.Of(ctx); advisor != nil {
-			x.advice = advisor.Run()
-		}
+		x.v12Rules = x.strict && task.V12Rules
 		x.ctx, x.cancel = context.WithCancelCause(functionContext{context.Background(), x})
 	}
 	x.mu.Lock()
@@ -164,9 +162,6 @@ func (x *Execution) interrupt(t *turn) {
 		x.cancel(context.Cause(t.ctx))
 	}
 }
-
-// Advice returns what watches the execution in a test, or nil.
-func (x *Execution) Advice() advice.Run { return x.advice }
 
 func (x *Execution) host() Host { return x.turn.Load().host }
 
@@ -225,9 +220,14 @@ func (x *Execution) main(input []byte, handler Handler) {
 
 // end handles the return of the function.
 func (x *Execution) end(result []byte, err error) {
-	x.enter("return")
 	var next *Continuation
-	if errors.As(err, &next) {
+	continues := errors.As(err, &next)
+	if err != nil && !continues && x.failed != nil && !x.failed.entry.noEffect {
+		x.failed = nil // the compensation of the job covers it
+	}
+	x.enter("return")
+	x.checkNotLate()
+	if continues {
 		result, err = next.Input, nil
 		// The end of the run would void all but the signals that it has received.
 		x.pending = x.batch.uncommitted.Load().GetRecords()
@@ -238,16 +238,13 @@ func (x *Execution) end(result []byte, err error) {
 		x.pending = x.pending[:n-1]
 	}
 	x.checkReturn(err)
-	o := Outcome{Result: result, Err: err, Final: err != nil}
+	o := Outcome{Result: result, Err: err, Final: err != nil, Returned: x.entriesIn(err)}
 	if x.dry != nil {
 		x.halt(o)
 	}
 	x.PublishViews()
-	if err == nil {
-		x.checkExpected()
-	}
 	x.settleCalls(err != nil)
-	if len(x.pending) > 0 || (err != nil && x.host().HasReplies()) {
+	if len(x.pending) > 0 || x.hasMarks() || (err != nil && x.host().HasReplies()) {
 		x.write(&apiv1.JournalWrite{})
 	}
 	if observe, ok := x.ctx.Value(observerKey{}).(func(Outcome)); ok && x.strict {
@@ -293,6 +290,13 @@ func (x *Execution) stopIfCanceled() {
 
 // enter begins an operation, which the caller ends with leave.
 func (x *Execution) enter(name string) {
+	x.lock(name)
+	x.passCompensations()
+	x.settleFailedStep()
+}
+
+// lock is the part of enter that does not move the function on in its journal.
+func (x *Execution) lock(name string) {
 	x.stopIfCanceled()
 	if !x.busy.CompareAndSwap(false, true) {
 		x.Fail(&MisuseError{name + ": another operation of the function is in progress; use package durable neither inside a step nor from other goroutines"})

@@ -10,10 +10,12 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/internal/stopsignal"
 	"github.com/fanfold/fanfold/sdk/internal/txtracker"
 )
 
@@ -49,7 +51,9 @@ type RunningStep struct {
 	Pure        bool   // likewise
 	question    []byte // likewise
 
+	Paired  bool           // it has a compensation, which needs its key
 	Commits txtracker.Lazy // its transactions in package outbox
+	Saved   atomic.Bool    // it has saved a checkpoint or a sub-step
 }
 
 // MaxAttempts returns the limit of the step's own retry policy, or 0 if it has none. s may be nil.
@@ -97,6 +101,10 @@ type StepOptions struct {
 	// Question is the ID of the question whose link the step sends. A wait may run such a step, so it
 	// is not the next step for a compensation that was registered ahead.
 	Question []byte
+	// KeepUncertain lets the function go on after the step's failure without running its compensations.
+	KeepUncertain bool
+
+	paired bool
 }
 
 // Step returns the recorded outcome of a step, after running and recording it if there is none. It
@@ -106,10 +114,11 @@ func (x *Execution) Step(ctx context.Context, name string, opts StepOptions, run
 	x.enter(name)
 	defer x.leave()
 	id := x.next(name)
+	var compensations []compensation
 	if !opts.Pure && opts.Question == nil {
-		x.begin(name)
-		x.keepPromise(id)
+		compensations = x.begin(id)
 	}
+	opts.paired = len(compensations) > 0
 	for {
 		e := x.find(id, kindStep)
 		if e == nil {
@@ -122,8 +131,8 @@ func (x *Execution) Step(ctx context.Context, name string, opts StepOptions, run
 		}
 		if e != nil {
 			x.latest[name] = e.number
-			if e.Err != nil && x.advice != nil {
-				x.advice.StepFailed(x.host().Key() + (&RunningStep{identity: id, run: x.run}).KeySuffix())
+			if e.Err != nil && opts.paired && x.v12Rules {
+				x.failed = &failedStep{e, compensations, opts.KeepUncertain}
 			}
 			return e
 		}
@@ -155,7 +164,7 @@ func (x *Execution) tryStep(ctx context.Context, id identity, opts StepOptions, 
 	x.PublishViews()
 	step := &RunningStep{
 		identity: id, run: x.run, number: uint64(len(x.entries)) + 1, started: time.Now(),
-		retry: opts.Retry, Pure: opts.Pure, question: opts.Question,
+		retry: opts.Retry, Pure: opts.Pure, question: opts.Question, Paired: opts.paired,
 	}
 	doc, timedOut, err := x.runStep(ctx, step, cmp.Or(opts.TimeoutMS, timeoutMS), run)
 	if x.halted.Load() { // one of the step's goroutines was stopped, so the result lacks its work
@@ -177,6 +186,7 @@ func (x *Execution) tryStep(ctx context.Context, id identity, opts StepOptions, 
 		x.stopIfCanceled() // the error is most likely the cancellation's
 		f := x.host().Describe(err)
 		step.Commits.Peek().Mark(f)
+		f.NoEffect = f.NoEffect && !timedOut && !step.Saved.Load()
 		r.Error = f.Error
 		if !f.Permanent || f.Discard || f.Snooze || f.RateLimitedMs > 0 {
 			r.Retry = opts.Retry
@@ -189,10 +199,14 @@ func (x *Execution) tryStep(ctx context.Context, id identity, opts StepOptions, 
 			return nil
 		}
 		r.Error.Stack = "" // the journal keeps none
+		r.NoEffect = f.NoEffect
 	}
 	e := x.append(id, r)
 	e.finished, e.Err = true, r.Error
 	x.flush()
+	if r.NoEffect && opts.paired { // only the cluster knows whether an earlier attempt may have acted
+		x.fetch(&apiv1.ListJournalRequest{Numbers: []uint64{e.number}})
+	}
 	return e
 }
 
@@ -227,10 +241,11 @@ func (x *Execution) runStep(ctx context.Context, step *RunningStep, timeoutMS in
 		}
 		timedOut = errors.Is(context.Cause(ctx), errStepTimeout)
 	}()
+	watched := func(ctx context.Context) ([]byte, error) { return stopsignal.Run(ctx, run) }
 	if intercept, ok := ctx.Value(interceptorKey{}).(StepInterceptor); ok {
-		doc, err = intercept(ctx, step.name, run)
+		doc, err = intercept(ctx, step.name, watched)
 	} else {
-		doc, err = run(ctx)
+		doc, err = watched(ctx)
 	}
 	return doc, false, err
 }

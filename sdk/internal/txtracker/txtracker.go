@@ -51,17 +51,16 @@ func (a *Attempt) Conflict() error {
 	return nil
 }
 
-// A cluster takes a permanent error at a first attempt to mean "no effect": it skips the
-// compensation, and allows a retry under a new key. After a commit, that would lose or repeat the
-// change. So the message gets a prefix. Its first half is one that exempts an error in every
-// cluster with that rule (fsm/internal/uncertaineffect), and its second half is for people. The
-// error's type stays, so declared errors and retry policies still match.
+// A rejection at a first attempt means "no effect": the cluster skips the compensation, and allows a
+// retry under a new key. After a commit, that would lose or repeat the change. Until its upgrade to
+// version 12 is finished, a cluster takes most permanent errors for rejections, so the message also
+// gets a prefix. Its first half exempts an error there, and its second half is for people.
 const prefix = "the outcome could not be reported: failed after a database commit: "
 
 // maxMessage is how many bytes of a message the cluster keeps.
 const maxMessage = 4 << 10
 
-// Mark adds the prefix to the attempt's failure if a change may have committed. a may be nil.
+// Mark keeps the attempt's failure from being a rejection if a change may have committed. a may be nil.
 func (a *Attempt) Mark(f *apiv1.Failure) {
 	if a != nil && a.commits.Load() > 0 {
 		mark(f)
@@ -79,6 +78,7 @@ func mark(f *apiv1.Failure) {
 	if f.Snooze || f.RateLimitedMs > 0 { // the cluster takes neither for a rejection
 		return
 	}
+	f.NoEffect = false
 	message := prefix + strings.Replace(f.Error.Message, prefix, "", 1)
 	f.Error.Message = strings.ToValidUTF8(message[:min(len(message), maxMessage)], "")
 }

@@ -9,7 +9,6 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
-	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
 	"github.com/fanfold/fanfold/sdk/internal/streams"
@@ -22,26 +21,10 @@ func (a *Attempt) Append(ctx context.Context, key streams.Key, v any, encode fun
 	if x := replay.InBody(ctx); x != nil {
 		x.Effect(appendInBody)
 	}
-	a.reportAppend(ctx, key)
 	if err := a.appendValue(ctx, key, v, encode); err != nil {
 		return fmt.Errorf("sdk: append to stream %s: %w", key.Name, err)
 	}
 	return nil
-}
-
-// reportAppend lets a test see who appends to a stream.
-func (a *Attempt) reportAppend(ctx context.Context, key streams.Key) {
-	advisor := advice.Of(ctx)
-	if advisor == nil {
-		return
-	}
-	if !key.TopLevel {
-		advisor.AppendedToOwnJob(a.msg.Workflow)
-	}
-	step, _ := replay.StepOf(ctx)
-	if x := replay.Of(ctx); step != nil && x != nil {
-		x.Advice().Appended(key.Name, a.key()+step.KeySuffix())
-	}
 }
 
 func (a *Attempt) appendValue(ctx context.Context, key streams.Key, v any, encode func(any) ([]byte, error)) error {
@@ -72,14 +55,14 @@ func (a *Attempt) appendValue(ctx context.Context, key streams.Key, v any, encod
 	if key.SubStep, err = a.subStepOfValue(ctx, key.Name, w); err != nil {
 		return err
 	}
-	if step != nil && a.Task().Strict {
+	if step != nil && a.Strict() {
 		key.Owner = checkpointOwner(step.KeySuffix())
 	}
 	return w.Append(ctx, key, doc, admit)
 }
 
-// sendValues outlasts the attempt's context, because a result that comes after a timeout or during
-// a shutdown still counts, and needs its values. The cluster rejects them if the lease has ended.
+// sendValues outlasts the attempt's context, because the result of a handler that ignores a stop
+// still counts, and needs its values. The cluster rejects them if the lease has ended.
 func (a *Attempt) sendValues(r streams.Request) error {
 	s := a.session
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(a.ctx))
@@ -103,9 +86,6 @@ func (a *Attempt) sendValues(r streams.Request) error {
 		_, err := api.AppendStream(ctx, q)
 		return err
 	})
-	if errors.Is(err, sdkerr.ErrTooLarge) {
-		return s.worker.Errors.Permanent(err)
-	}
 	if err == nil {
 		a.noteAppend(r.Sequence)
 	}

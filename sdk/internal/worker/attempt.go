@@ -67,9 +67,10 @@ type Attempt struct {
 	compensated bool                            // that function has recorded a compensation since its dispatch
 	hardTimeout *time.Timer                     // nil if it has none
 
-	watchdog *time.Timer // started by its cancellation; marks it as stuck
-	stuck    bool
-	awaits   int32 // calls of Await that are blocked
+	watchdog   *time.Timer // started by its cancellation; marks it as stuck
+	stuck      bool
+	standalone bool  // it comes from Worker.Context, and stands for any number of attempts
+	awaits     int32 // calls of Await that are blocked
 }
 
 // run executes the attempt and reports its outcome.

@@ -2,11 +2,8 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"hash/fnv"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -14,7 +11,6 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
-	"github.com/fanfold/fanfold/sdk/internal/streams"
 )
 
 // SavingAttempt is AttemptOf for the users of checkpoints. In a strict function, those belong to
@@ -34,13 +30,13 @@ func SavingAttempt(ctx context.Context, what string) *Attempt {
 	defer k.mu.Unlock()
 	switch {
 	case k.step == suffix:
-	case a.Task().Strict:
+	case a.Strict():
 		k.owner = checkpointOwner(suffix)
 		k.loaded = false
 		k.last = nil
-		k.returned = nil
+		k.taken = nil
 	case k.step != "":
-		x.Hazard("the steps of durable.New share their checkpoints: with durable.Define, each has its own")
+		x.Hazard("the steps of a lenient run share their checkpoints")
 	}
 	k.step = suffix
 	return a
@@ -53,21 +49,6 @@ func checkpointOwner(suffix string) uint64 {
 	return h.Sum64() | 1
 }
 
-// IsFirstRepeat notes that Once has returned the result of a sub-step, and reports whether that is
-// the first time that the attempt has done so twice.
-func (a *Attempt) IsFirstRepeat(name string) bool {
-	k := &a.saved
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.returned == nil {
-		k.returned = make(map[string]bool)
-	}
-	first := k.returned[name] && !k.repeated
-	k.returned[name] = true
-	k.repeated = k.repeated || first
-	return first
-}
-
 // savedState is an attempt's cache of its task's checkpoint and sub-step results.
 type savedState struct {
 	mu         sync.Mutex // guards what follows; held during a save, to order saves
@@ -75,20 +56,12 @@ type savedState struct {
 	mustReload bool       // a save has failed, so reload even if the assignment had nothing saved
 	last       []byte     // the checkpoint; nil: none
 	steps      map[string][]byte
-	seq        atomic.Uint64 // sequence number of the last save; streams read it without mu
-	running    map[string]*subStep
-	returned   map[string]bool // the names for which Once has returned a result
-	repeated   bool            // it has done so twice for one of them
+	seq        atomic.Uint64   // sequence number of the last save; streams read it without mu
+	taken      map[string]bool // the names of the calls of Once that run, or have returned a result
+	running    int             // those of them that have no result yet
 	step       string          // of a function: the latest one that has used the cache
 	owner      uint64          // identifies that step if the function is strict
 	outside    subStepScope    // used without mu
-}
-
-// subStep is a running call of Once. doc and err are set before done is closed.
-type subStep struct {
-	done chan struct{}
-	doc  []byte
-	err  error
 }
 
 // load fills the cache if it is not current. Precondition: saved.mu is held.
@@ -153,45 +126,6 @@ func (a *Attempt) Save(ctx context.Context, doc []byte) error {
 	return nil
 }
 
-// Once returns a sub-step's recorded result, or runs it and records the result. Concurrent callers
-// with the same name share one run.
-func (a *Attempt) Once(ctx context.Context, name string, run func() ([]byte, error)) ([]byte, error) {
-	k := &a.saved
-	k.mu.Lock()
-	err := a.load(ctx)
-	doc, has := k.steps[name]
-	other := k.running[name]
-	if err != nil || has || other != nil {
-		k.mu.Unlock()
-		if other == nil || has || err != nil {
-			return doc, err
-		}
-		select {
-		case <-other.done:
-			return other.doc, other.err
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-	}
-	if k.running == nil {
-		k.running = map[string]*subStep{}
-	}
-	mine := &subStep{done: make(chan struct{}), err: errors.New("the sub-step has panicked")}
-	k.running[name] = mine
-	k.mu.Unlock()
-	defer func() {
-		k.mu.Lock()
-		delete(k.running, name)
-		k.mu.Unlock()
-		close(mine.done)
-	}()
-	if doc, err = run(); err == nil {
-		doc, err = a.record(ctx, name, doc)
-	}
-	mine.doc, mine.err = doc, err
-	return doc, err
-}
-
 // record saves the result of a sub-step in the next slot.
 func (a *Attempt) record(ctx context.Context, name string, doc []byte) ([]byte, error) {
 	k := &a.saved
@@ -215,8 +149,12 @@ func (a *Attempt) record(ctx context.Context, name string, doc []byte) ([]byte, 
 // saved.mu is held.
 func (a *Attempt) send(ctx context.Context, q *apiv1.SaveTaskRequest) error {
 	if len(q.Data) > maxSaved {
-		return fmt.Errorf("%w: it has %d bytes, the limit is %d; store it elsewhere and save a reference",
-			sdkerr.ErrTooLarge, len(q.Data), maxSaved)
+		return a.Worker().Errors.Permanent(fmt.Errorf(
+			"%w: it has %d bytes, the limit is %d; store it elsewhere and save a reference",
+			sdkerr.ErrTooLarge, len(q.Data), maxSaved))
+	}
+	if step, _ := replay.StepOf(ctx); step != nil {
+		step.Saved.Store(true)
 	}
 	if err := a.flushStreams(ctx); err != nil { // the next attempt will not append those values again
 		return err
@@ -242,61 +180,3 @@ func (a *Attempt) send(ctx context.Context, q *apiv1.SaveTaskRequest) error {
 }
 
 const maxSaved = 256 << 10
-
-// subStepKey is the context key for the *subStepScope of the running Once.
-type subStepKey struct{}
-
-// subStepScope is one call of Once, or the code of an attempt outside of all of them.
-type subStepScope struct {
-	name  string
-	inner atomic.Int32 // running calls of Once that were given this scope's context
-}
-
-func (a *Attempt) scopeOf(ctx context.Context) *subStepScope {
-	if scope, ok := ctx.Value(subStepKey{}).(*subStepScope); ok {
-		return scope
-	}
-	return &a.saved.outside
-}
-
-// RunningSubStep returns the name of the Once in which ctx is used, or "". A closure may use the
-// context of its task instead of its own, which tells the name only if no other Once is running.
-func (a *Attempt) RunningSubStep(ctx context.Context) string {
-	if name := a.scopeOf(ctx).name; name != "" {
-		return name
-	}
-	a.saved.mu.Lock()
-	defer a.saved.mu.Unlock()
-	if names := slices.Collect(maps.Keys(a.saved.running)); len(names) == 1 {
-		return names[0]
-	}
-	return ""
-}
-
-// InSubStep calls the function of a Once with a context that identifies it.
-func (a *Attempt) InSubStep(ctx context.Context, name string, fn func(context.Context) (any, error)) (any, error) {
-	if w := a.output.Load(); w != nil && w.HasValuesOf(name) {
-		a.WarnOfMistake("Once runs again in the same attempt, so readers keep the stream values of its failed call: "+
-			"return its error, so that the next attempt withdraws them", "name", name)
-	}
-	outer := a.scopeOf(ctx)
-	outer.inner.Add(1)
-	defer outer.inner.Add(-1)
-	return fn(context.WithValue(ctx, subStepKey{}, &subStepScope{name: name}))
-}
-
-// subStepOfValue returns the name of the Once that a value belongs to, or "". While a Once is
-// running, its caller's context does not tell: a retry would lose a value from inside of it, or
-// else repeat one from another goroutine.
-func (a *Attempt) subStepOfValue(ctx context.Context, stream string, w *streams.Writer) (string, error) {
-	scope := a.scopeOf(ctx)
-	if scope.inner.Load() > 0 {
-		return "", fmt.Errorf("%w: while Once is running, append with the context that it passes to its function, "+
-			"and give concurrent work its own Once", sdkerr.ErrInvalid)
-	}
-	if w.NoteOrigin(stream, scope.name) {
-		a.WarnOfMistake("a stream has values from outside of Once before values from inside, "+
-			"and a retry would reorder them: append only inside Once", "stream", stream)
-	}
-	return scope.name, nil
-}

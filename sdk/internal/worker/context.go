@@ -61,7 +61,7 @@ func (a *Attempt) KeyIn(ctx context.Context) string {
 	if a.function.Load() == nil {
 		return key
 	}
-	if step, own := replay.StepOf(ctx); own || (step != nil && a.Task().Strict) {
+	if step, own := replay.StepOf(ctx); own || (step != nil && a.Strict()) {
 		return key + step.KeySuffix()
 	}
 	if x := replay.Of(ctx); x != nil {

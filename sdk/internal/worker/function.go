@@ -36,6 +36,7 @@ type functionAttempt struct {
 	suspended  atomic.Bool // the cluster has ended the lease
 	stale      atomic.Bool // the lease is not valid, so the attempt is released
 	failedStep *apiv1.JournalRecord
+	returned   []uint64
 	held       *replay.HeldError
 
 	step      atomic.Pointer[replay.RunningStep]
@@ -61,6 +62,7 @@ func RunFunction(ctx context.Context, input []byte, h Handler) ([]byte, error) {
 	a.function.Store(f)
 	o := replay.Run(ctx, f, &a.session.worker.parked, input, h)
 	f.failedStep = o.Step
+	f.returned = o.Returned
 	f.held, _ = o.Err.(*replay.HeldError)
 	if f.held != nil && errors.Is(f.held.Err, replay.ErrMessageChanged) {
 		f.begun.Store(nil) // nothing was sent
@@ -83,6 +85,7 @@ const MessageWaits = "fanfold.MessageWaits"
 
 // failureOf completes the failure of a function's attempt with the step that has caused it.
 func (f *functionAttempt) failureOf(failure *apiv1.Failure) {
+	failure.Returned = f.returned
 	if (!failure.Snooze && failure.RateLimitedMs == 0) || failure.Error.GetType() == MessageWaits {
 		failure.Step = f.failedStep
 	}
@@ -115,12 +118,18 @@ func (f *functionAttempt) Unseal(doc []byte) ([]byte, error) {
 	return f.session.client.Unseal(doc)
 }
 
-func (f *functionAttempt) Strict() bool { return f.Task().Strict }
+// Strict reports whether the attempt's function holds its job when it does not fit. A lenient run keeps
+// that behavior and its keys until it ends.
+func (a *Attempt) Strict() bool {
+	return a.Task().Strict && (a.msg.V12Rules || !a.msg.Journal.GetLenient())
+}
+
+func (f *functionAttempt) ClusterVersion() uint32 { return f.session.clusterVersion.Load() }
 
 func (f *functionAttempt) Warn(text string, deviation bool) {
 	if deviation {
 		defer f.replaying.Store(f.replaying.Swap(false))
-		f.WarnOfMistake("the function departs from its journal and continues; durable.Define would hold the job",
+		f.WarnOfMistake("the function departs from its journal and continues, because its run was recorded as lenient",
 			"reason", text)
 		return
 	}

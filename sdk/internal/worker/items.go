@@ -101,6 +101,7 @@ func (b *itemBatch) attempt(i int) *Attempt {
 	o.msg.TickMs = m.TickMs
 	o.msg.Open = m.Open
 	o.msg.Undone = m.Undone
+	o.msg.V12Rules = m.V12Rules
 	o.msg.Outcome = m.Outcome
 	a := &o.Attempt
 	o.in = itemContext{b.owner.ctx, a}

@@ -64,6 +64,7 @@ func (a *Attempt) outcome(result []byte, err error) *apiv1.Report {
 	}
 	f := a.Worker().describe(err)
 	f.Timeout = f.Timeout || errors.Is(context.Cause(a.ctx), context.DeadlineExceeded)
+	f.NoEffect = f.NoEffect && !f.Timeout && a.saved.seq.Load() == 0 // what it has saved is work that it has done
 	a.commits.Peek().Mark(f)
 	if function != nil {
 		txtracker.KeepMark(f)
@@ -80,7 +81,7 @@ func (a *Attempt) value(result []byte) (*apiv1.Value, error) {
 	if len(result) <= wire.MaxInline {
 		return &apiv1.Value{Inline: result}, nil
 	}
-	ctx := context.WithoutCancel(a.ctx) // a result that arrives after the timeout still counts
+	ctx := context.WithoutCancel(a.ctx) // a stop after the handler has returned changes nothing
 	wanted := func() bool {
 		draining := errors.Is(context.Cause(a.ctx), sdkerr.ErrDraining) && a.session.life.Err() == nil
 		holdsLease := func() bool { return !a.reported.Load() && !a.leaseLost.Load() }

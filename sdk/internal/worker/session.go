@@ -27,7 +27,8 @@ type session struct {
 	end    context.CancelFunc
 	over   chan struct{} // closed when the session has ended
 
-	knownIdentity atomic.Pointer[clusterIdentity] // nil unless a task has used package outbox
+	knownIdentity  atomic.Pointer[clusterIdentity] // nil unless a task has used package outbox
+	clusterVersion atomic.Uint32                   // as of the latest assignment
 
 	mu        sync.Mutex // guards what follows
 	id        uint64
@@ -244,6 +245,9 @@ func (s *session) apply(m *apiv1.WorkResponse) {
 	}
 	if m.Heartbeat {
 		s.lease.noteAnswer()
+	}
+	if m.ClusterVersion != 0 {
+		s.clusterVersion.Store(m.ClusterVersion)
 	}
 	s.scheduler.fillVacated()
 	s.assign(m.Assignments)

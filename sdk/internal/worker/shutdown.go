@@ -21,6 +21,9 @@ const (
 	// leaveTime limits the wait for the leader at the end of a drain. Without a response to the
 	// goodbye, the session ends by its TTL.
 	leaveTime = 2 * time.Second
+	// stopTime is how long before the end of a drain its handlers are stopped. What they had done by
+	// then is repeated, so they get as long as possible.
+	stopTime = 5 * time.Second
 	// drainWarning is how long a drain waits before it says for what.
 	drainWarning = 2 * time.Second
 	// maxNamedTasks limits the tasks in such a line.
@@ -55,7 +58,7 @@ func (d *shutdown) drain() error {
 	if !overBy(min(drainWarning, limit/2)) {
 		d.warnOf("worker is shutting down, and waits for tasks: the grace period of its supervisor must exceed the drain timeout")
 	}
-	if !overBy(limit / 2) {
+	if !overBy(max(limit/2, limit-stopTime)) {
 		d.cancelRepeatable()
 	}
 	if !overBy(limit) {
@@ -186,7 +189,7 @@ func (d *shutdown) isStopping() bool {
 }
 
 // cancelRepeatable cancels the attempts that another worker can take over. Stopping an at-most-once
-// task early would only make it fail.
+// task would only make it fail.
 func (d *shutdown) cancelRepeatable() {
 	for _, a := range d.session.attempts() {
 		if !a.msg.AtMostOnce {
@@ -209,11 +212,11 @@ func (d *shutdown) drainOne(f fence) {
 	}
 }
 
-// releaseAll cancels the running attempts. It releases those that may overlap without waiting for
-// their handlers, and returns their number.
+// releaseAll releases the attempts that may overlap without waiting for their handlers, and returns
+// their number.
 func (d *shutdown) releaseAll() (n int) {
+	d.cancelRepeatable()
 	for _, a := range d.session.attempts() {
-		a.cancel(sdkerr.ErrDraining)
 		if d.session.check(a.keepsLease) {
 			continue
 		}

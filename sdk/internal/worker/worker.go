@@ -102,7 +102,7 @@ func (w *Worker) SetIsolated(isolated bool) { w.isolated.Store(isolated) }
 // Context returns a handler's context for an attempt on a worker that is not running. Its session
 // does not run the attempt, and so drops its logs and progress instead of queueing them.
 func (w *Worker) Context(ctx context.Context, task *apiv1.Assignment) context.Context {
-	a := &Attempt{session: newSession(ctx, w), msg: task, fence: fenceOf(task.Fence)}
+	a := &Attempt{session: newSession(ctx, w), msg: task, fence: fenceOf(task.Fence), standalone: true}
 	a.ctx = context.WithValue(ctx, attemptKey{}, a)
 	return a.ctx
 }

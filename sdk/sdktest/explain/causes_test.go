@@ -256,7 +256,7 @@ var layers = []layer{
 	{"the compensation of a function", func(w *world, inner *flow) *flow {
 		undo := awaiting[int](w, inner)
 		fails := w.flow("fails", then(w.function(func(ctx context.Context, n int) (int, error) {
-			durable.Compensate(ctx, "do", undo, n)
+			durable.CompensateWithKey(ctx, "do", undo, func(string) int { return n })
 			if _, err := durable.Step(ctx, "do", func(context.Context) (int, error) { return n, nil }); err != nil {
 				return 0, err
 			}

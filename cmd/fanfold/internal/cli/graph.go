@@ -58,6 +58,8 @@ func (a *App) readGraphFile(name string) (*dag.Graph, error) {
 		if err == nil {
 			if graph, err = dag.Decode(text); err != nil {
 				err = fmt.Errorf("%w%s", err, wording.SuggestField(err))
+			} else {
+				graph, err = undoUncertain(graph, text)
 			}
 		}
 	default:

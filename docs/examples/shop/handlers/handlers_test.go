@@ -72,5 +72,5 @@ func TestFulfill_ChargesOnceOrNotAtAll(t *testing.T) {
 				return nil
 			},
 		}
-	}, sdktest.Thorough())
+	})
 }

@@ -89,8 +89,8 @@ func TestRepair_AStepThatFailsAfterItsCommitIsNoRejection(t *testing.T) {
 	for name, handler := range handlers {
 		undo := sdk.NewTask("undo", func(context.Context, int) (int, error) { return 0, nil })
 		function := durable.Define("function", func(ctx context.Context, cents int) (posting, error) {
+			durable.CompensateWithKey(ctx, "other", undo, func(string) int { return 0 })
 			must(durable.Step(ctx, "other", func(context.Context) (int, error) { return 0, nil }))
-			durable.Compensate(ctx, "other", undo, 0)
 			return durable.Step(ctx, "post", func(ctx context.Context) (posting, error) { return handler(ctx, cents) })
 		}, permanentOnDeclined)
 		stop := b.work(function, undo)

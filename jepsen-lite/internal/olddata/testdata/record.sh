@@ -31,6 +31,11 @@ cp app/app.go "$tree/$package/app"
 for since in $(seq "$minor"); do
 	[ ! -f "app/since$since.go" ] || cp "app/since$since.go" "$tree/$package/app"
 done
+if [ "$minor" -gt 9 ]; then
+	cp app/upgraded.go "$tree/$package/app"
+elif [ "$minor" -ge 4 ]; then
+	cp app/original.go.txt "$tree/$package/app/original.go"
+fi
 build() {
 	go -C "$tree" build -tags pebblegozstd -gcflags='github.com/fanfold/fanfold/...=-N -l' -ldflags='-s -w' "$@"
 }

@@ -9,7 +9,7 @@ import (
 
 func init() {
 	releases[4] = func(a *App) {
-		a.addFunctions("lenient", durable.New[string, string])
+		a.addFunctions("lenient", lenient)
 		a.addRequest()
 	}
 }
@@ -60,7 +60,7 @@ func (a *App) addFunctions(kind string, declare declaration) {
 
 	name := kind + "-saga"
 	saga := declare(name, func(ctx context.Context, in string) (string, error) {
-		durable.Compensate(ctx, "slow", a.last, in)
+		compensate(ctx, "slow", a.last, in)
 		if _, err := step(ctx, in, "slow", a.runSlowly); err != nil {
 			return "", err
 		}
@@ -74,7 +74,7 @@ func (a *App) addFunctions(kind string, declare declaration) {
 
 func (a *App) addRequest() {
 	echo := sdk.NewRequest[string, string]("echo")
-	server := durable.New("server", func(ctx context.Context, in string) (string, error) {
+	server := lenient("server", func(ctx context.Context, in string) (string, error) {
 		first, err := step(ctx, in, "first", a.run)
 		if err != nil {
 			return "", err

@@ -42,8 +42,6 @@ func wantFound(
 		t.Errorf("the replay of %s passed", want)
 	}
 	opts = append(opts, skipBasicFaults)
-	sdktest.Explore(t, unit, 0, buggy, opts...)
-	opts = append(opts, sdktest.Thorough())
 	if found := sdktest.TryExplore(t, unit, 0, buggy, opts...); found == nil || found.Schedule != want {
 		t.Errorf("found %v, want %s", found, want)
 	}
@@ -90,19 +88,19 @@ func statusStore(trial time.Duration) func(bool) sdktest.Scenario[int] {
 	}
 }
 
-func TestThorough_FindsAWriteWithoutAFence(t *testing.T) {
+func TestExplore_FindsAWriteWithoutAFence(t *testing.T) {
 	testrun.Slow(t)
 	wantFound(t, "subscription/trial:stall", subscription, statusStore(30*24*time.Hour))
 }
 
-func TestThorough_WorksInRealTime(t *testing.T) {
+func TestExplore_WorksInRealTime(t *testing.T) {
 	testrun.Slow(t)
 	var log string
 	wantFound(t, "subscription/trial:stall", subscription, statusStore(0), sdktest.RealTime(), sdktest.LogTo(&log))
 	wantLogged(t, log, true, `subscription/trial .* stall lost-response drain\n`)
 }
 
-func TestThorough_FindsARefundThatNeedsTheResult(t *testing.T) {
+func TestExplore_FindsARefundThatNeedsTheResult(t *testing.T) {
 	testrun.Slow(t)
 	wantFound(t, "pay:lost-response", kitSaga, func(byKey bool) sdktest.Scenario[int] {
 		var charged atomic.Bool
@@ -128,7 +126,7 @@ func TestThorough_FindsARefundThatNeedsTheResult(t *testing.T) {
 	}, sdktest.Depth(2)) // a stalled charge of a canceled saga must find its context canceled
 }
 
-func TestThorough_FindsASubmissionThatIsRepeatedWithoutAKey(t *testing.T) {
+func TestExplore_FindsASubmissionThatIsRepeatedWithoutAKey(t *testing.T) {
 	testrun.Slow(t)
 	wantFound(t, "pay@submit:lost-ack", kitPay, func(keyed bool) sdktest.Scenario[int] {
 		var mails atomic.Int32
@@ -186,7 +184,7 @@ func TestExplore_AcceptsAHandlerThatSubmitsAJob(t *testing.T) {
 				}
 				return nil
 			}}
-		}, append(opts, sdktest.Thorough())...)
+		}, opts...)
 	}
 	var log string
 	if found := explore(nil, true, sdktest.LogTo(&log)); found != nil {
@@ -205,31 +203,31 @@ func TestExplore_AcceptsAHandlerThatSubmitsAJob(t *testing.T) {
 	}
 }
 
-func TestThorough_NeverRepeatsAnAtMostOnceTask(t *testing.T) {
+func TestExplore_NeverRepeatsAnAtMostOnceTask(t *testing.T) {
 	var log string
 	once := sdk.NewTask("once", attemptNumber, sdk.AtMostOnce())
-	sdktest.Explore(t, once, 0, anyOutcome, sdktest.Thorough(), skipBasicFaults, sdktest.LogTo(&log))
+	sdktest.Explore(t, once, 0, anyOutcome, skipBasicFaults, sdktest.LogTo(&log))
 	wantLogged(t, log, true, `once +2 +0 +stall\n`, "under 1 schedules of faults; skipped")
 }
 
-func TestThorough_AimsAtEachItemOfAMap(t *testing.T) {
+func TestExplore_AimsAtEachItemOfAMap(t *testing.T) {
 	testrun.Slow(t)
 	var log string
 	flow := sdk.NewWorkflow("all", func(in sdk.Ref[[]int]) sdk.Ref[[]int] { return sdk.Each(in, kitPay) })
 	sdktest.Explore(t, flow, []int{1, 2, 3}, func() sdktest.Scenario[[]int] {
 		return sdktest.Scenario[[]int]{Check: func([]int, error) error { return nil }}
-	}, sdktest.Fake(kitPay, attemptNumber), sdktest.Thorough(), skipBasicFaults, sdktest.LogTo(&log))
+	}, sdktest.Fake(kitPay, attemptNumber), skipBasicFaults, sdktest.LogTo(&log))
 	wantLogged(t, log, true, "under 6 schedules of faults; 3 more had a fault without effect; skipped")
 }
 
-func TestThorough_GivesUpOnEndlessJobs(t *testing.T) {
+func TestExplore_GivesUpOnEndlessJobs(t *testing.T) {
 	testrun.Slow(t)
 	var log string
 	daily := sdktest.Fake(kitPay, func(ctx context.Context, _ int) (int, error) {
 		_, err := kitPay.Submit(ctx, sdk.ClientOf(ctx), 0, sdk.RunIn(24*time.Hour))
 		return 0, err
 	})
-	sdktest.Explore(t, kitPay, 0, anyOutcome, daily, sdktest.Thorough(), skipBasicFaults, sdktest.LogTo(&log))
+	sdktest.Explore(t, kitPay, 0, anyOutcome, daily, skipBasicFaults, sdktest.LogTo(&log))
 	wantLogged(t, log, true, "jobs that were not awaited: pay")
 }
 
@@ -238,11 +236,11 @@ func TestExplore_StatesItsCoverage(t *testing.T) {
 	broken := sdktest.Fake(kitPay, func(context.Context, int) (int, error) {
 		return 0, sdk.Permanent(errors.New("no tenant"))
 	})
-	skip := sdktest.SkipFaults("fail", "cancel", "cancel-before", "redrive")
+	skip := sdktest.SkipFaults("fail", "cancel", "cancel-before", "redrive", "stall", "lost-response", "drain")
 	sdktest.Explore(t, kitBare, 0, anyOutcome, broken, skip, sdktest.LogTo(&log))
 	wantLogged(t, log, true, "warning: the job fails without any fault.*no tenant",
 		`pay +4 +1 +crash\n`, `kit.mail +0 +0 +none`,
-		"under 1 schedules.*1 more.*fails without any fault; never ran: kit.mail.*Thorough: stall")
+		"under 1 schedules.*1 more.*fails without any fault; never ran: kit.mail.*skipped")
 }
 
 func TestExplore_WarnsOfAScheduleThatNeverFired(t *testing.T) {
@@ -256,18 +254,15 @@ func TestExplore_WarnsOfAScheduleThatNeverFired(t *testing.T) {
 		runs++
 		return anyOutcome()
 	}
-	sdktest.Explore(t, f, 0, setup, sdktest.Thorough(), skipBasicFaults, sdktest.LogTo(&log))
+	sdktest.Explore(t, f, 0, setup, skipBasicFaults, sdktest.LogTo(&log))
 	wantLogged(t, log, true, "warning: the faults f/step1:stall", "under 0 schedules.*never fired: f/step1:stall")
 }
 
 func TestExplore_ReplaysFunctionsLater(t *testing.T) {
-	var log string
 	f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
 		return durable.Step(ctx, time.Now().Weekday().String(), func(context.Context) (int, error) { return 0, nil })
 	})
-	sdktest.Explore(t, f, 0, anyOutcome, skipBasicFaults, sdktest.LogTo(&log))
-	wantLogged(t, log, true, "warning: function f is not deterministic", "passed under.*not deterministic")
-	found := sdktest.TryExplore(t, f, 0, anyOutcome, sdktest.Thorough())
+	found := sdktest.TryExplore(t, f, 0, anyOutcome)
 	wantLogged(t, fmt.Sprint(found), true, "function f is not deterministic")
 }
 
@@ -292,7 +287,7 @@ func TestRun_WarnsOfFaultsThatNeverFired(t *testing.T) {
 	wantLogged(t, log, false, `pay, 1`)
 }
 
-func TestThorough_WarnsOfAFoldThatDependsOnItsGrouping(t *testing.T) {
+func TestExplore_WarnsOfAFoldThatDependsOnItsGrouping(t *testing.T) {
 	var calls atomic.Int32
 	task := func(name string, term func(x, n float64) float64) *sdk.Task[[]float64, float64] {
 		return sdk.NewTask(name, func(ctx context.Context, all []float64) (total float64, _ error) {
@@ -315,23 +310,23 @@ func TestThorough_WarnsOfAFoldThatDependsOnItsGrouping(t *testing.T) {
 	if sdktest.Run(t, flow, in, sdktest.LogTo(&plain)); calls.Load() != 3 {
 		t.Errorf("%d calls without the option", calls.Load())
 	}
-	wantLogged(t, plain, true, "fold mean was not checked.*Thorough")
-	sdktest.Run(t, flow, in, sdktest.Thorough(), sdktest.LogTo(&run))
+	wantLogged(t, plain, true, "fold mean was not checked.*Explore")
+	sdktest.Run(t, flow, in, sdktest.Replay(""), sdktest.LogTo(&run))
 	sdktest.Explore(t, flow, in, func() sdktest.Scenario[float64] {
 		return sdktest.Scenario[float64]{Check: func(_ float64, err error) error { return err }}
-	}, sdktest.Thorough(), sdktest.Replay(""), sdktest.LogTo(&explored))
+	}, sdktest.Replay(""), sdktest.LogTo(&explored))
 	for _, log := range []string{run, explored} {
 		wantLogged(t, log, true, "fold mean depends on its grouping")
 		wantLogged(t, log, false, "fold add", "fold length")
 	}
 	var equal, timestamps string
-	sdktest.Run(t, flow, []float64{6, 6, 6}, sdktest.Thorough(), sdktest.LogTo(&equal))
+	sdktest.Run(t, flow, []float64{6, 6, 6}, sdktest.Replay(""), sdktest.LogTo(&equal))
 	wantLogged(t, equal, true, "fold mean was not checked: all its items are equal")
-	sdktest.Run(t, flow, []float64{1.8e9, 1.8e9 + 600, 1.8e9 + 7201}, sdktest.Thorough(), sdktest.LogTo(&timestamps))
+	sdktest.Run(t, flow, []float64{1.8e9, 1.8e9 + 600, 1.8e9 + 7201}, sdktest.Replay(""), sdktest.LogTo(&timestamps))
 	wantLogged(t, timestamps, true, "fold mean depends on its grouping")
 }
 
-func TestThorough_FindsARefundThatDoesNotVoidItsKey(t *testing.T) {
+func TestExplore_FindsARefundThatDoesNotVoidItsKey(t *testing.T) {
 	testrun.Slow(t)
 	for _, voids := range []bool{false, true} {
 		found := sdktest.TryExplore(t, kitSaga, 0, func() sdktest.Scenario[int] {
@@ -352,7 +347,7 @@ func TestThorough_FindsARefundThatDoesNotVoidItsKey(t *testing.T) {
 				}
 				return nil
 			}}
-		}, sdktest.Thorough(), sdktest.SkipFaults("crash", "retry", "redrive"))
+		}, sdktest.SkipFaults("crash", "retry", "redrive"))
 		if (found == nil) != voids {
 			t.Errorf("the refund voids its key: %v; found %v", voids, found)
 		}
@@ -367,7 +362,7 @@ func TestExplore_WarnsOfAFailingFollowUpAndAnUnknownStep(t *testing.T) {
 	})
 	mail := sdktest.Fake(kitMail, func(context.Context, int) (int, error) { return 0, sdk.Permanent(errors.New("no")) })
 	skip := sdktest.SkipFaults("stall", "lost-response", "lost-ack", "drain", "pay:fail", "typo:fail")
-	sdktest.Explore(t, kitPay, 0, anyOutcome, pay, mail, sdktest.Thorough(), skipBasicFaults, skip, sdktest.LogTo(&log))
+	sdktest.Explore(t, kitPay, 0, anyOutcome, pay, mail, skipBasicFaults, skip, sdktest.LogTo(&log))
 	wantLogged(t, log, true, "passed under.*the job kit.mail fails without any fault", "names the step typo")
 	wantLogged(t, log, false, "names the step pay")
 }
