@@ -43,7 +43,8 @@ func Transact[In, Out any](
 	ctx context.Context, o *Outbox, db *sql.DB, name string, in In,
 	fn func(context.Context, *sql.Tx, In) (Out, error), opts ...sql.TxOptions,
 ) (Out, error) {
-	return transactOnce(ctx, o, sqlDatabase(db, opts), name, in, fn)
+	c := &transactCall[In, Out, *sql.Tx]{name: name, in: in, fn: fn}
+	return c.transact(ctx, o, sqlDatabase(db, opts))
 }
 
 // TransactPgx is [Transact] for a pgx pool or connection. fn receives a pgx.Tx, and opts is a
@@ -52,7 +53,8 @@ func TransactPgx[In, Out any, Tx pgxTx[Row], Row pgxRow, Options any](
 	ctx context.Context, o *Outbox, db pgxDB[Tx, Options], name string, in In,
 	fn func(context.Context, Tx, In) (Out, error), opts ...Options,
 ) (Out, error) {
-	return transactOnce(ctx, o, pgxDatabase(db, opts), name, in, fn)
+	c := &transactCall[In, Out, Tx]{name: name, in: in, fn: fn}
+	return c.transact(ctx, o, pgxDatabase(db, opts))
 }
 
 // transactCall is one call of Transact.
@@ -64,18 +66,16 @@ type transactCall[In, Out, Tx any] struct {
 	fn   func(context.Context, Tx, In) (Out, error)
 	out  Out
 
+	sole   bool // the task makes no other change, as with Store.Task
 	called bool // fn has run in an earlier try
 }
 
 // usedName is a member of txtracker.Attempt.Finished.
 type usedName string
 
-func transactOnce[In, Out, Tx any](
-	ctx context.Context, o *Outbox, db database[Tx], name string, in In, fn func(context.Context, Tx, In) (Out, error),
-) (Out, error) {
+func (c *transactCall[In, Out, Tx]) transact(ctx context.Context, o *Outbox, db database[Tx]) (Out, error) {
 	var none Out
-	c := &transactCall[In, Out, Tx]{name: name, in: in, fn: fn}
-	c.call = call[Tx]{box: o, db: db, what: fmt.Sprintf("transact %.255q", name)}
+	c.call = call[Tx]{box: o, db: db, what: fmt.Sprintf("transact %.255q", c.name)}
 	if err := c.prepare(); err != nil {
 		return none, c.wrap(err)
 	}
@@ -87,13 +87,13 @@ func transactOnce[In, Out, Tx any](
 	if err := attempt.Conflict(); err != nil { // a fallback under another name would repeat the change
 		return none, err
 	}
-	if _, used := attempt.Finished.Load(usedName(name)); used {
+	if _, used := attempt.Finished.Load(usedName(c.name)); used {
 		return none, c.wrap(invalid("this attempt has already used the name; give each change its own"))
 	}
 	if err := c.run(ctx, c.work); err != nil {
 		return none, err
 	}
-	attempt.Finished.Store(usedName(name), true)
+	attempt.Finished.Store(usedName(c.name), true)
 	return c.out, nil
 }
 
@@ -140,6 +140,9 @@ func (c *transactCall[In, Out, Tx]) work(ctx context.Context, app Tx, tx driverT
 	}
 	if at := slices.IndexFunc(r.changes, func(other change) bool { return other.Name == c.name }); at >= 0 {
 		return false, c.replay(ctx, r.changes[at])
+	}
+	if c.sole && len(r.changes) > 0 { // it may be this change under its previous name
+		return false, foreignChange(r.changes[0].Name, c.name)
 	}
 	if len(r.changes) >= maxChanges {
 		return false, c.wrap(sdk.Permanent(fmt.Errorf("%w: key %s has %d changes, which is the limit; "+
@@ -194,7 +197,9 @@ func (c *transactCall[In, Out, Tx]) replay(ctx context.Context, recorded change)
 			"If the input holds something that each attempt reads or generates, move that into the function, "+
 			"and compensate this job", c.task.Key)
 	}
-	c.warnIfNotFailed(ctx)
+	if !c.sole {
+		c.warnIfNotFailed(ctx)
+	}
 	doc, err := private.Of(sdk.ClientOf(ctx)).Unseal(recorded.Result)
 	if err != nil {
 		return c.wrap(err) // another worker may have the key
