@@ -13,7 +13,6 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/advice"
 	"github.com/fanfold/fanfold/sdk/internal/private"
-	"github.com/fanfold/fanfold/sdk/internal/warn"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
@@ -123,10 +122,6 @@ func (c clientInternals) Encode(
 	p, err := c.prepare(ctx, RawJob{Graph: graph, Input: input}, all)
 	if err != nil {
 		return nil, err
-	}
-	if p.job.GetOptions().GetUnique().GetOnConflict() == string(Wait) {
-		warn.Once(c.log, c.cfg.Namespace, "the outbox keeps no order: jobs that wait for a key run one at a time, "+
-			"but not necessarily in the order in which they were enqueued")
 	}
 	return p.job, nil
 }

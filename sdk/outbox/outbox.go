@@ -106,6 +106,9 @@ const maxRowBytes = 16 << 20
 // It takes the options of Submit except [sdk.JobID]. [sdk.RunIn] counts from when the relay submits
 // the job. If [sdk.JobKey] or a unique key resolves the row to an existing job, no job has the
 // returned ID. An encoded job may have 16 MiB.
+//
+// Jobs are created in no particular order. So a unique key with the policy [sdk.Wait] is an
+// [sdk.ErrInvalid], unless it is a lock: one with a SharedScope.
 func Enqueue[In, Out any](
 	ctx context.Context, o *Outbox, tx *sql.Tx, unit sdk.Submittable[In, Out], in In, opts ...sdk.SubmitOption,
 ) (id string, err error) {
@@ -136,6 +139,12 @@ func (o *Outbox) enqueue(
 	ctx context.Context, unit sdk.Registrable, name string, in any, opts []sdk.SubmitOption, insert func(...any) error,
 ) (string, error) {
 	job, err := private.Of(o.client).Encode(ctx, unit, in, opts)
+	if key := job.GetOptions().GetUnique(); key.GetOnConflict() == string(sdk.Wait) && key.GetSharedScope() == "" {
+		err = fmt.Errorf("%w: the policy Wait promises an order, which the outbox does not keep: "+
+			"if the jobs must only run one at a time, set UniqueConfig.SharedScope in every submitter; "+
+			"if they need an order, number the changes in a table, and let each job apply all pending ones",
+			sdk.ErrInvalid)
+	}
 	var data []byte
 	if err == nil {
 		data, err = proto.Marshal(job)

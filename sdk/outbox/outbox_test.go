@@ -2,8 +2,7 @@ package outbox_test
 
 import (
 	"context"
-	"log/slog"
-	"strings"
+	"errors"
 	"testing"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -12,17 +11,17 @@ import (
 )
 
 // The tests with a database are in docs/examples/shop/integration.
-type discardTx struct{}
+type countingTx struct{ rows int }
 
-func (discardTx) Exec(context.Context, string, ...any) (int, error) { return 0, nil }
-func (discardTx) Rollback(context.Context) error                    { return nil }
+func (tx *countingTx) Rollback(context.Context) error { return nil }
 
-func TestEnqueue_WarnsOnceThatAKeyHasNoOrder(t *testing.T) {
-	var log strings.Builder
-	client, err := sdk.NewClient(sdk.ClientConfig{
-		Addresses: []string{"node:1"}, Dialer: pipenet.New().Dialer("client"),
-		Namespace: sdk.NewJobID(), Logger: slog.New(slog.NewTextHandler(&log, nil)),
-	})
+func (tx *countingTx) Exec(context.Context, string, ...any) (int, error) {
+	tx.rows++
+	return 0, nil
+}
+
+func TestEnqueue_RejectsAKeyThatPromisesAnOrder(t *testing.T) {
+	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{"node:1"}, Dialer: pipenet.New().Dialer("client")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,13 +31,21 @@ func TestEnqueue_WarnsOnceThatAKeyHasNoOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	book := sdk.Declare[int, int]("book")
-	for i, policy := range []sdk.OnConflict{sdk.Reject, sdk.Wait, sdk.Wait} {
-		key := sdk.Unique(sdk.UniqueConfig{Key: "k", OnConflict: policy})
-		if _, err := outbox.EnqueuePgx(t.Context(), box, discardTx{}, book, i, key); err != nil {
-			t.Fatal(err)
+	for _, c := range []struct {
+		key  sdk.UniqueConfig
+		err  error
+		rows int
+	}{
+		{key: sdk.UniqueConfig{Key: "k", OnConflict: sdk.Wait}, err: sdk.ErrInvalid},
+		{key: sdk.UniqueConfig{Key: "k", OnConflict: sdk.Wait, SharedScope: "accounts"}, rows: 1},
+		{key: sdk.UniqueConfig{Key: "k", OnConflict: sdk.Reject}, rows: 1},
+	} {
+		var tx countingTx
+		if _, err := outbox.EnqueuePgx(t.Context(), box, &tx, book, 1, sdk.Unique(c.key)); !errors.Is(err, c.err) {
+			t.Errorf("%+v: got the error %v, want %v", c.key, err, c.err)
 		}
-		if got := strings.Count(log.String(), "keeps no order"); got != min(i, 1) {
-			t.Errorf("%d warnings after job %d", got, i)
+		if tx.rows != c.rows {
+			t.Errorf("%+v: got %d rows, want %d", c.key, tx.rows, c.rows)
 		}
 	}
 }

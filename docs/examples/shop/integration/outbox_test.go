@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/fanfold/fanfold/sdk"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/outbox"
 )
 
@@ -234,4 +235,18 @@ func TestOutbox_ASilentDatabaseDoesNotHangTheRelay(t *testing.T) {
 			stop()
 		})
 	}
+}
+
+func TestRelay_SubmitsAStoredRowThatEnqueueWouldReject(t *testing.T) {
+	f := newFixture(t, "pgx")
+	id := f.enqueue("a", sdk.Unique(sdk.UniqueConfig{Key: "k", OnConflict: sdk.Wait, SharedScope: "s"}))
+	var row []byte
+	check(f.db.QueryRow(`SELECT job FROM ` + f.table).Scan(&row))
+	job := new(apiv1.Job)
+	check(job.UnmarshalVT(row))
+	job.Options.Unique.SharedScope = ""
+	must(f.db.Exec(`UPDATE `+f.table+` SET job = $1`, must(job.MarshalVT())))
+	f.relay(outbox.RelayConfig{})
+	f.await(0, "set_aside IS NULL")
+	wantEqual(t, "known jobs", len(must(f.client.KnownJobs(t.Context(), id)).GetJobs()), 1)
 }
