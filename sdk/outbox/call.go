@@ -91,8 +91,12 @@ func (c *call[Tx]) strayClaim(key string) error {
 		"the record with key %s to 0", key)
 }
 
-// body is the work of one transaction. Unless it asks for a commit, the transaction is rolled back.
-type body[Tx any] func(ctx context.Context, app Tx, tx driverTx) (commit bool, err error)
+// body is the work of one transaction, which commits unless body fails.
+//
+// That includes a repeated attempt, which only needs to read the record. The record may be that of
+// a commit whose wait for a synchronous standby was canceled: it is visible, but a failover would
+// lose it. A commit that has written something waits for all earlier WAL, and so confirms it.
+type body[Tx any] func(ctx context.Context, app Tx, tx driverTx) error
 
 // run runs work in a transaction, and again after a serialization failure or a deadlock. Above READ
 // COMMITTED, that is also how the loser of two simultaneous attempts gets to see the winner's
@@ -133,12 +137,18 @@ func (c *call[Tx]) try(ctx context.Context, work body[Tx]) error {
 			c.rollback(ctx, tx)
 		}
 	}()
-	if commit, err := work(ctx, app, tx); err != nil || !commit {
+	if err := work(ctx, app, tx); err != nil {
 		return err
 	}
 	committing = true
 	c.task.Attempt.NoteCommit() // beforehand, because the response may be lost
-	switch err := tx.commit(ctx); {
+	err = tx.commit(ctx)
+	if err == nil {
+		// When the context ends, the driver cancels the wait for the standby, and PostgreSQL reports
+		// success with only a warning.
+		err = context.Cause(ctx)
+	}
+	switch {
 	case err == nil:
 		return nil
 	case lostRace(err), strings.HasPrefix(sqlState(err), constraintViolations):

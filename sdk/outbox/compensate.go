@@ -86,31 +86,31 @@ func compensate[Out, Tx any](
 	return c.committed, nil
 }
 
-func (c *compensateCall[Out, Tx]) work(ctx context.Context, app Tx, tx driverTx) (commit bool, err error) {
+func (c *compensateCall[Out, Tx]) work(ctx context.Context, app Tx, tx driverTx) error {
 	r, err := c.box.voidRecord(ctx, tx, c.task, c.key)
 	if err != nil {
-		return false, c.wrap(err)
+		return c.wrap(err)
 	}
 	c.committed = len(r.changes) > 0
-	ownClaims := min(len(r.changes), 1) // voidRecord claims only a record for which fn will run
+	ownClaims := min(len(r.changes), 1) // voidRecord claims only a record that has changes
 	switch {
 	case r.claims > ownClaims:
-		return false, c.strayClaim(c.key)
-	case r.voided > 1:
-		return false, nil
+		return c.strayClaim(c.key)
+	case r.voided > 1: // an earlier attempt has reversed the changes
+		return c.wrap(c.box.releaseRecord(ctx, tx, c.task, c.key, nil))
 	case !c.committed:
-		return true, c.wrap(c.checkNoChange(ctx, tx))
+		return c.wrap(c.checkNoChange(ctx, tx))
 	}
 	for _, recorded := range slices.Backward(r.changes) {
 		result, err := c.decode(ctx, recorded)
 		if err != nil {
-			return false, c.wrap(fmt.Errorf("change %q: %w", recorded.Name, err))
+			return c.wrap(fmt.Errorf("change %q: %w", recorded.Name, err))
 		}
 		if err := c.fn(ctx, app, recorded.Name, result); err != nil {
-			return false, err
+			return err
 		}
 	}
-	return true, c.wrap(c.box.releaseRecord(ctx, tx, c.task, c.key, nil))
+	return c.wrap(c.box.releaseRecord(ctx, tx, c.task, c.key, nil))
 }
 
 // checkNoChange returns an error if an empty record does not prove that there is nothing to

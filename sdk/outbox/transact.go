@@ -26,6 +26,10 @@ var sdkInternals = private.StaticOf[sdk.Client]()
 // transaction. A repeated attempt gets that result, and does not call fn. ctx is the context of a
 // task, a map item or a step of a durable function. [Outbox.TransactSchema] creates the table.
 //
+// No attempt succeeds before the database has confirmed the commit, by its synchronous standbys if
+// it has any. If ctx ends during the commit, the error is retryable, and the next attempt settles
+// the outcome.
+//
 // name identifies the change within its task or step, and has 1 to 255 bytes. A task that
 // snoozes keeps its key, so it needs a new name for each further change. in must hold all data
 // that the change depends on, and be the same in every attempt. If the name has committed with
@@ -121,17 +125,17 @@ func (c *transactCall[In, Out, Tx]) prepare() (err error) {
 	return nil
 }
 
-func (c *transactCall[In, Out, Tx]) work(ctx context.Context, app Tx, tx driverTx) (commit bool, err error) {
+func (c *transactCall[In, Out, Tx]) work(ctx context.Context, app Tx, tx driverTx) error {
 	key := c.task.Key
 	r, err := c.box.claimRecord(ctx, tx, c.task)
 	if err != nil {
-		return false, c.wrap(err)
+		return c.wrap(err)
 	}
 	if r.claims > 1 {
-		return false, c.strayClaim(key)
+		return c.strayClaim(key)
 	}
 	if r.voided > 0 {
-		return false, c.conflict("key %s was voided by its compensation, so this attempt commits nothing. "+
+		return c.conflict("key %s was voided by its compensation, so this attempt commits nothing. "+
 			"After a restore or a rewind, list the records whose keys start with the job's ID, "+
 			"and submit the work again only if none of them still holds the change", key)
 	}
@@ -139,29 +143,32 @@ func (c *transactCall[In, Out, Tx]) work(ctx context.Context, app Tx, tx driverT
 		c.task.Attempt.NoteCommit()
 	}
 	if at := slices.IndexFunc(r.changes, func(other change) bool { return other.Name == c.name }); at >= 0 {
-		return false, c.replay(ctx, r.changes[at])
+		if err := c.replay(ctx, r.changes[at]); err != nil {
+			return err
+		}
+		return c.wrap(c.box.releaseRecord(ctx, tx, c.task, key, r.changes))
 	}
 	if c.sole && len(r.changes) > 0 { // it may be this change under its previous name
-		return false, foreignChange(r.changes[0].Name, c.name)
+		return foreignChange(r.changes[0].Name, c.name)
 	}
 	if len(r.changes) >= maxChanges {
-		return false, c.wrap(sdk.Permanent(fmt.Errorf("%w: key %s has %d changes, which is the limit; "+
+		return c.wrap(sdk.Permanent(fmt.Errorf("%w: key %s has %d changes, which is the limit; "+
 			"make several in one call", sdk.ErrTooLarge, key, maxChanges)))
 	}
 	if err := c.checkInputIntact(); err != nil {
-		return false, c.wrap(err)
+		return c.wrap(err)
 	}
 	c.called = true
 	out, err := c.fn(ctx, app, c.in)
 	if err != nil {
-		return false, err
+		return err
 	}
 	result, err := c.encode(ctx, out)
 	if err != nil {
-		return false, c.wrap(err)
+		return c.wrap(err)
 	}
 	changes := append(r.changes, change{Name: c.name, Sum: c.sum, Result: result})
-	return true, c.wrap(c.box.releaseRecord(ctx, tx, c.task, key, changes))
+	return c.wrap(c.box.releaseRecord(ctx, tx, c.task, key, changes))
 }
 
 // checkInputIntact keeps fn from running again on an input that it has modified, through a slice, map

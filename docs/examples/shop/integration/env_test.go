@@ -32,7 +32,7 @@ var (
 	binary    = flag.String("fanfold", "", "the fanfold binary (default: build it)")
 	firstPort = flag.Int("port", 19400, "the first loopback port to try")
 
-	dir, databaseURL, nodeAddress string
+	dir, postgresBin, databaseURL, nodeAddress string
 )
 
 func TestMain(m *testing.M) {
@@ -60,7 +60,8 @@ func run(m *testing.M) (code int) {
 		*binary = filepath.Join(dir, "fanfold")
 		execute(exec.Command("go", "-C", "../../../..", "build", "-o", *binary, "./cmd/fanfold"))
 	}
-	defer stop(startPostgres(filepath.Dir(found[len(found)-1])))
+	postgresBin = filepath.Dir(must(filepath.EvalSymlinks(found[len(found)-1])))
+	defer stop(startPostgres())
 	nodeAddress = ports(1)
 	node := exec.Command(*binary, "dev", "--api", nodeAddress, "--raft", ports(1), "--data", filepath.Join(dir, "node"))
 	check(node.Start())
@@ -69,24 +70,35 @@ func run(m *testing.M) (code int) {
 }
 
 // startPostgres starts a server that listens only on a socket in dir.
-func startPostgres(bin string) *exec.Cmd {
-	attr := new(syscall.SysProcAttr)
-	if os.Getuid() == 0 { // PostgreSQL does not run as root
+func startPostgres() *exec.Cmd {
+	execute(postgresCommand("initdb", "pg", "--no-sync", "--no-locale", "-E", "UTF8", "-A", "trust", "-U", "postgres"))
+	server := postgresCommand("postgres", "pg", "-k", dir, "-h", "", "-p", "5432")
+	check(server.Start())
+	databaseURL = socketURL(5432)
+	return server
+}
+
+// socketURL names a server with a socket in dir.
+func socketURL(port int) string {
+	return fmt.Sprintf("host=%s port=%d user=postgres dbname=postgres sslmode=disable", dir, port)
+}
+
+// postgresCommand returns a command of PostgreSQL for the data directory of that name in dir.
+func postgresCommand(program, data string, args ...string) *exec.Cmd {
+	return unprivileged(filepath.Join(postgresBin, program), append(args, "-D", filepath.Join(dir, data))...)
+}
+
+// unprivileged returns a command that owns dir. PostgreSQL and PgBouncer do not run as root.
+func unprivileged(program string, args ...string) *exec.Cmd {
+	cmd := exec.Command(program, args...)
+	cmd.Dir = dir
+	if os.Getuid() == 0 {
 		u := must(user.Lookup("nobody"))
 		uid, gid := must(strconv.Atoi(u.Uid)), must(strconv.Atoi(u.Gid))
 		check(os.Chown(dir, uid, gid))
-		attr.Credential = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
 	}
-	command := func(name string, args ...string) *exec.Cmd {
-		cmd := exec.Command(filepath.Join(bin, name), append(args, "-D", filepath.Join(dir, "pg"))...)
-		cmd.Dir, cmd.SysProcAttr = dir, attr
-		return cmd
-	}
-	execute(command("initdb", "--no-sync", "--no-locale", "-E", "UTF8", "-A", "trust", "-U", "postgres"))
-	server := command("postgres", "-k", dir, "-h", "", "-p", "5432")
-	check(server.Start())
-	databaseURL = "host=" + dir + " port=5432 user=postgres dbname=postgres sslmode=disable"
-	return server
+	return cmd
 }
 
 func must[T any](v T, err error) T {

@@ -123,7 +123,7 @@ func TestTransact_AddsTwoRoundTrips(t *testing.T) {
 			wantEqual(t, "a plain transaction", plain, 2+c.perStatement)
 			wantEqual(t, "added by Transact", fewest(post, idle)-plain, 2*c.perStatement)
 			wantEqual(t, "added by Compensate", fewest(reverse, post)-plain, 2*c.perStatement)
-			wantEqual(t, "a repeated Transact", fewest(post, post), plain)
+			wantEqual(t, "added by a repeated Transact", fewest(post, post)-plain, c.perStatement)
 		})
 	}
 }
