@@ -97,7 +97,7 @@ func (c *compensateCall[Out, Tx]) work(ctx context.Context, app Tx, tx driverTx)
 	case r.claims > ownClaims:
 		return c.strayClaim(c.key)
 	case r.voided > 1: // an earlier attempt has reversed the changes
-		return c.wrap(c.box.releaseRecord(ctx, tx, c.task, c.key, nil))
+		return c.wrap(c.box.releaseRecord(ctx, tx, c.task, r, nil))
 	case !c.committed:
 		return c.wrap(c.checkNoChange(ctx, tx))
 	}
@@ -110,7 +110,7 @@ func (c *compensateCall[Out, Tx]) work(ctx context.Context, app Tx, tx driverTx)
 			return err
 		}
 	}
-	return c.wrap(c.box.releaseRecord(ctx, tx, c.task, c.key, nil))
+	return c.wrap(c.box.releaseRecord(ctx, tx, c.task, r, nil))
 }
 
 // checkNoChange returns an error if an empty record does not prove that there is nothing to

@@ -51,15 +51,32 @@ type change struct {
 
 // record is a row as the transaction that has locked it sees it.
 type record struct {
+	key     string
 	changes []change
 	claims  int
 	voided  int
+	scope   scope // in which it was locked
+}
+
+// scope has the settings that decide which table a statement finds, and what it may do there. The
+// application's function may change them with SET LOCAL, to select a tenant.
+type scope struct{ role, searchPath string }
+
+// enter selects s for the rest of the transaction, and returns the scope that it replaces. That
+// takes a statement of its own, because PostgreSQL checks privileges before it runs one.
+func (s scope) enter(ctx context.Context, tx driverTx) (previous scope, err error) {
+	err = tx.queryRow(ctx, `
+SELECT r, p, set_config('role', $1, true), set_config('search_path', $2, true)
+FROM current_setting('role') AS r, current_setting('search_path') AS p`,
+		s.role, s.searchPath).Scan(&previous.role, &previous.searchPath, new(string), new(string))
+	return previous, err
 }
 
 // returning ends the statements that lock a record. It also limits how long a frozen worker keeps
 // its locks, which so costs no round trip. The setting ends with the transaction.
 var returning = fmt.Sprintf(`
-RETURNING changes, claims, voided, set_config('idle_in_transaction_session_timeout', '%d', true)`,
+RETURNING key, changes, claims, voided, current_setting('role'), current_setting('search_path'),
+	set_config('idle_in_transaction_session_timeout', '%d', true)`,
 	defaultLease.Milliseconds())
 
 // claimRecord locks the task's record. It waits for a transaction that holds the record.
@@ -81,7 +98,7 @@ SET claims = t.claims + (t.changes <> '[]')::int, voided = t.voided + 1, updated
 func readRecord(row pgxRow) (record, error) {
 	var r record
 	var changes, timeout string
-	err := row.Scan(&changes, &r.claims, &r.voided, &timeout)
+	err := row.Scan(&r.key, &changes, &r.claims, &r.voided, &r.scope.role, &r.scope.searchPath, &timeout)
 	if sqlState(err) == undefinedTable {
 		return r, fmt.Errorf("%w; create the table with the SQL that Outbox.TransactSchema returns", err)
 	}
@@ -96,9 +113,9 @@ func readRecord(row pgxRow) (record, error) {
 
 // releaseRecord ends a claim after the application's function has returned. It stores changes,
 // unless they are nil. A claim that is committed without this step shows that the function has
-// ended the transaction itself.
+// ended the transaction itself. It leaves the function's scope in place, for deferred triggers.
 func (o *Outbox) releaseRecord(
-	ctx context.Context, tx driverTx, task txtracker.Task, key string, changes []change,
+	ctx context.Context, tx driverTx, task txtracker.Task, r record, changes []change,
 ) error {
 	var doc []byte
 	if changes != nil {
@@ -111,16 +128,22 @@ func (o *Outbox) releaseRecord(
 		return sdk.Permanent(fmt.Errorf("%w: the results under the key have %d bytes and the limit is %d; "+
 			"return a reference to the data", sdk.ErrTooLarge, len(doc), maxRecordBytes))
 	}
+	app, err := r.scope.enter(ctx, tx)
+	if err != nil {
+		return err
+	}
 	// After a ROLLBACK statement of the function, the claim is gone, and this statement commits by
 	// itself. It must then not record a change.
 	var held bool
-	err := tx.queryRow(ctx, `
+	err = tx.queryRow(ctx, `
 INSERT INTO `+o.commits+` AS t (key, cluster, namespace) VALUES ($1, $2, $3)
 ON CONFLICT (key) DO UPDATE
 SET changes = CASE WHEN t.claims = 1 AND $4::text <> '' THEN $4 ELSE t.changes END,
 	claims = 0, updated_at = clock_timestamp()
-RETURNING CASE WHEN $4 = '' THEN voided > 0 ELSE changes = $4 END`,
-		key, task.Cluster, task.Namespace, string(doc)).Scan(&held)
+RETURNING CASE WHEN $4 = '' THEN voided > 0 ELSE changes = $4 END,
+	set_config('role', $5, true), set_config('search_path', $6, true)`,
+		r.key, task.Cluster, task.Namespace, string(doc), app.role, app.searchPath,
+	).Scan(&held, new(string), new(string))
 	if err == nil && !held {
 		return invalid("the function has rolled back the transaction; return an error instead")
 	}

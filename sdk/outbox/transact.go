@@ -34,15 +34,15 @@ var sdkInternals = private.StaticOf[sdk.Client]()
 // snoozes keeps its key, so it needs a new name for each further change. in must hold all data
 // that the change depends on, and be the same in every attempt. If the name has committed with
 // another input, or [Compensate] has voided the key, Transact commits nothing and returns a
-// permanent error that matches [sdk.ErrConflict]. In a step, that also holds the job, or fails it
-// with durable.New. Reusing a name within an attempt, and nested or concurrent calls on one
-// database, return a permanent [sdk.ErrInvalid]. A key may have 1,000 changes with 4 MiB of results
-// ([sdk.ErrTooLarge]).
+// permanent error that matches [sdk.ErrConflict]. In a step, that also holds the job. Reusing a
+// name within an attempt, and nested or concurrent calls on one database, return a permanent
+// [sdk.ErrInvalid]. A key may have 1,000 changes with 4 MiB of results ([sdk.ErrTooLarge]).
 //
-// fn must use only the transaction that it is given, and must not end it. An error of fn rolls
-// everything back, and is returned unchanged. After a serialization failure or a deadlock, fn is
-// called again, up to 10 times in all. PostgreSQL ends a transaction that is idle for 15 s. opts is
-// at most one value; without it, the database's default isolation level applies.
+// fn must use only the transaction that it is given, and must not end it. It may select a role or a
+// search path with SET LOCAL. An error of fn rolls everything back, and is returned unchanged.
+// After a serialization failure or a deadlock, fn is called again, up to 10 times in all.
+// PostgreSQL ends a transaction that is idle for 15 s. opts is at most one value; without it, the
+// database's default isolation level applies.
 func Transact[In, Out any](
 	ctx context.Context, o *Outbox, db *sql.DB, name string, in In,
 	fn func(context.Context, *sql.Tx, In) (Out, error), opts ...sql.TxOptions,
@@ -146,7 +146,7 @@ func (c *transactCall[In, Out, Tx]) work(ctx context.Context, app Tx, tx driverT
 		if err := c.replay(ctx, r.changes[at]); err != nil {
 			return err
 		}
-		return c.wrap(c.box.releaseRecord(ctx, tx, c.task, key, r.changes))
+		return c.wrap(c.box.releaseRecord(ctx, tx, c.task, r, r.changes))
 	}
 	if c.sole && len(r.changes) > 0 { // it may be this change under its previous name
 		return foreignChange(r.changes[0].Name, c.name)
@@ -168,7 +168,7 @@ func (c *transactCall[In, Out, Tx]) work(ctx context.Context, app Tx, tx driverT
 		return c.wrap(err)
 	}
 	changes := append(r.changes, change{Name: c.name, Sum: c.sum, Result: result})
-	return c.wrap(c.box.releaseRecord(ctx, tx, c.task, key, changes))
+	return c.wrap(c.box.releaseRecord(ctx, tx, c.task, r, changes))
 }
 
 // checkInputIntact keeps fn from running again on an input that it has modified, through a slice, map

@@ -43,7 +43,9 @@ func (u *unconfirmed) attempt(ctx context.Context) (result <-chan error) {
 	return ended
 }
 
-func waitingCommits(db *sql.DB) int { return count(db, `pg_stat_activity WHERE wait_event = 'SyncRep'`) }
+func waitingCommits(db *sql.DB) int {
+	return count(db, `pg_stat_activity WHERE wait_event = 'SyncRep'`)
+}
 
 func TestReplication_NothingSucceedsBeforeTheStandbyHasIt(t *testing.T) {
 	primary := openDB(t, "pgx")
@@ -76,7 +78,7 @@ func TestReplication_NothingSucceedsBeforeTheStandbyHasIt(t *testing.T) {
 	execute(postgresCommand("pg_basebackup", data, "--no-sync", "-R", "-c", "fast", "-d", databaseURL))
 	requireStandby(t, primary)
 
-	// When its context ends, the first attempt's commit becomes visible, and the second one finds it.
+	// When its context ends, the first attempt's commit becomes visible to the second attempt.
 	for _, u := range calls {
 		for attempt := 1; attempt <= 2; attempt++ {
 			ctx, cancel := context.WithCancel(u.task)

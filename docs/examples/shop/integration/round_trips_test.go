@@ -96,7 +96,7 @@ func (b *bank) postPlainly(ctx context.Context) {
 	check(tx.Commit())
 }
 
-func TestTransact_AddsTwoRoundTrips(t *testing.T) {
+func TestTransact_AddsThreeRoundTrips(t *testing.T) {
 	for _, c := range connections {
 		t.Run(c.name, func(t *testing.T) {
 			b := newBank(t, c.driver, "read committed")
@@ -121,9 +121,9 @@ func TestTransact_AddsTwoRoundTrips(t *testing.T) {
 			reverse := func(ctx context.Context) { must(b.reverse(undo, sdk.Key(ctx))) }
 			plain := fewest(b.postPlainly, idle)
 			wantEqual(t, "a plain transaction", plain, 2+c.perStatement)
-			wantEqual(t, "added by Transact", fewest(post, idle)-plain, 2*c.perStatement)
-			wantEqual(t, "added by Compensate", fewest(reverse, post)-plain, 2*c.perStatement)
-			wantEqual(t, "added by a repeated Transact", fewest(post, post)-plain, c.perStatement)
+			wantEqual(t, "added by Transact", fewest(post, idle)-plain, 3*c.perStatement)
+			wantEqual(t, "added by Compensate", fewest(reverse, post)-plain, 3*c.perStatement)
+			wantEqual(t, "added by a repeated Transact", fewest(post, post)-plain, 2*c.perStatement)
 		})
 	}
 }
