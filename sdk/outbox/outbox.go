@@ -10,11 +10,14 @@
 // A row holds the complete submission, including its graph, options, ID and idempotency key, so a
 // relay needs no task declarations and a deploy does not change what it submits.
 //
-// In the other direction, [Transact] commits a task's database change once, however often the task
-// runs, and [Compensate] reverses that change in a saga. They need no relay.
+// In the other direction, [Store.Task] declares a task that commits a database change once, however
+// often it runs, and the compensation that reverses the change in a saga. It needs no relay.
 //
-//	_, err = db.ExecContext(ctx, box.TransactSchema())          // in a migration
-//	out, err := outbox.Transact(ctx, box, db, "debit", in, add) // in a task
+//	_, err = db.ExecContext(ctx, box.TransactSchema()) // in a migration
+//	store := &outbox.Store{Outbox: box, DB: db}
+//	worker.Register(store.Task("debit", debit, refund))
+//
+// [Transact] and [Compensate] do the same inside a handler or a step of your own.
 package outbox
 
 import (

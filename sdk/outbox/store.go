@@ -27,9 +27,9 @@ type Store struct {
 	DB *sql.DB
 
 	// UndoNames and ChangeNames let a task that called [Transact] and [Compensate] keep the names
-	// that its unfinished jobs use. Their keys are task names, and Task reads them when it is called.
-	// UndoNames has the name of the compensation task; the default is the task's name followed by
-	// "-undo". ChangeNames has the name that was passed to Transact; the default is the task's name.
+	// that its unfinished jobs use. Their keys are task names; set them before calling Task.
+	// UndoNames has the name of the compensation task, by default the task's name followed by
+	// "-undo". ChangeNames has the name that was passed to Transact, by default the task's name.
 	UndoNames, ChangeNames map[string]string
 
 	once  sync.Once
@@ -45,8 +45,8 @@ type Store struct {
 // [Compensate], and is not called if nothing has committed. If undo is nil, the task has no
 // compensation.
 //
-// opts apply to the task. The compensation takes only their queue, priority and timeout, and has the
-// default retry policy. Task panics like [sdk.NewTask].
+// opts apply to the task. The compensation takes only their queue, priority and timeout, and has
+// the default retry policy. Task panics like [sdk.NewTask].
 func (s *Store) Task[In, Out any](
 	name string,
 	do func(context.Context, *sql.Tx, In) (Out, error),

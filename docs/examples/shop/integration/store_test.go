@@ -129,7 +129,7 @@ func TestStore_AJobOutlastsAWorkerWithoutADatabase(t *testing.T) {
 	b.wantBalance(5)
 }
 
-// The task "book" is written with Transact, the change's name "post" and the compensation "reverse".
+// At first, the task "book" calls Transact with the name "post", and its compensation is "reverse".
 func TestStore_TakesOverJobsInFlight(t *testing.T) {
 	b := newBank(t, "pgx", "read committed")
 	const interrupted = 5

@@ -25,7 +25,7 @@ func (l *Ledger) postCarelessly(ctx context.Context, e Entry) (Entry, error) {
 
 func (l *Ledger) carelessUnits() []sdk.Registrable {
 	post := sdk.NewTask("post", l.postCarelessly)
-	reverse := sdk.NewTask("reverse", func(ctx context.Context, u sdk.Undo[Entry, Entry]) (bool, error) {
+	reverse := sdk.NewTask("post-undo", func(ctx context.Context, u sdk.Undo[Entry, Entry]) (bool, error) {
 		if u.Out == nil {
 			return false, nil
 		}

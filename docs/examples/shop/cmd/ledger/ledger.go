@@ -28,7 +28,18 @@ func add(ctx context.Context, tx *sql.Tx, e Entry) (Entry, error) {
 	return e, err
 }
 
-// Post is the handler of a task.
+// subtract takes back what add has returned.
+func subtract(ctx context.Context, tx *sql.Tx, e Entry) error {
+	_, err := add(ctx, tx, Entry{Account: e.Account, Cents: -e.Cents})
+	return err
+}
+
+var (
+	store    outbox.Store
+	postTask = store.Task("post", add, subtract)
+)
+
+// Post posts an entry once, in a task or a step.
 func (l *Ledger) Post(ctx context.Context, e Entry) (Entry, error) {
 	return outbox.Transact(ctx, l.box, l.db, "post", e, add)
 }
@@ -39,18 +50,8 @@ func (l *Ledger) Reverse(ctx context.Context, key string) (bool, error) {
 		if name != "post" {
 			return fmt.Errorf("cannot reverse the change %q", name)
 		}
-		_, err := add(ctx, tx, Entry{Account: e.Account, Cents: -e.Cents})
-		return err
+		return subtract(ctx, tx, e)
 	})
-}
-
-// postTask returns the task that posts an entry, paired with its compensation.
-func (l *Ledger) postTask() *sdk.Task[Entry, Entry] {
-	post := sdk.NewTask("post", l.Post).WithChore(l.box.Chore(l.db))
-	reverse := sdk.NewTask("reverse", func(ctx context.Context, u sdk.Undo[Entry, Entry]) (bool, error) {
-		return l.Reverse(ctx, u.Key)
-	})
-	return sdk.WithUndo(post, reverse).With(sdk.UndoUncertain())
 }
 
 // units returns what a worker registers.
@@ -61,5 +62,5 @@ func (l *Ledger) units() []sdk.Registrable {
 		_, err := durable.Step(ctx, "post", func(ctx context.Context) (Entry, error) { return l.Post(ctx, e) })
 		return err
 	}
-	return []sdk.Registrable{transferWorkflow(l.postTask()), transferFunction(inSteps), reverseStep}
+	return []sdk.Registrable{transferWorkflow(postTask), transferFunction(inSteps), reverseStep}
 }

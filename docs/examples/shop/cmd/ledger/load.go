@@ -19,7 +19,7 @@ const submitters = 4
 // load submits the orders 0, 1, 2 and so on until ctx is done.
 func (l *Ledger) load(ctx context.Context, client *sdk.Client) error {
 	kinds := []sdk.Submittable[Transfer, int]{
-		transferWorkflow(l.postTask()),
+		transferWorkflow(postTask),
 		durable.Declare[Transfer, int]("transfer-in-steps"),
 	}
 	var orders atomic.Int64
