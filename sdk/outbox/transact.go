@@ -26,24 +26,29 @@ var sdkInternals = private.StaticOf[sdk.Client]()
 // transaction. A repeated attempt gets that result, and does not call fn. ctx is the context of a
 // task, a map item or a step of a durable function. [Outbox.TransactSchema] creates the table.
 //
+// No attempt succeeds before the database has confirmed the commit, by its synchronous standbys if
+// it has any. If ctx ends during the commit, the error is retryable, and the next attempt settles
+// the outcome.
+//
 // name identifies the change within its task or step, and has 1 to 255 bytes. A task that
 // snoozes keeps its key, so it needs a new name for each further change. in must hold all data
 // that the change depends on, and be the same in every attempt. If the name has committed with
 // another input, or [Compensate] has voided the key, Transact commits nothing and returns a
-// permanent error that matches [sdk.ErrConflict]. In a step, that also holds the job, or fails it
-// with durable.New. Reusing a name within an attempt, and nested or concurrent calls on one
-// database, return a permanent [sdk.ErrInvalid]. A key may have 1,000 changes with 4 MiB of results
-// ([sdk.ErrTooLarge]).
+// permanent error that matches [sdk.ErrConflict]. In a step, that also holds the job. Reusing a
+// name within an attempt, and nested or concurrent calls on one database, return a permanent
+// [sdk.ErrInvalid]. A key may have 1,000 changes with 4 MiB of results ([sdk.ErrTooLarge]).
 //
-// fn must use only the transaction that it is given, and must not end it. An error of fn rolls
-// everything back, and is returned unchanged. After a serialization failure or a deadlock, fn is
-// called again, up to 10 times in all. PostgreSQL ends a transaction that is idle for 15 s. opts is
-// at most one value; without it, the database's default isolation level applies.
+// fn must use only the transaction that it is given, and must not end it. It may select a role or a
+// search path with SET LOCAL. An error of fn rolls everything back, and is returned unchanged.
+// After a serialization failure or a deadlock, fn is called again, up to 10 times in all.
+// PostgreSQL ends a transaction that is idle for 15 s. opts is at most one value; without it, the
+// database's default isolation level applies.
 func Transact[In, Out any](
 	ctx context.Context, o *Outbox, db *sql.DB, name string, in In,
 	fn func(context.Context, *sql.Tx, In) (Out, error), opts ...sql.TxOptions,
 ) (Out, error) {
-	return transactOnce(ctx, o, sqlDatabase(db, opts), name, in, fn)
+	c := &transactCall[In, Out, *sql.Tx]{name: name, in: in, fn: fn}
+	return c.transact(ctx, o, sqlDatabase(db, opts))
 }
 
 // TransactPgx is [Transact] for a pgx pool or connection. fn receives a pgx.Tx, and opts is a
@@ -52,7 +57,8 @@ func TransactPgx[In, Out any, Tx pgxTx[Row], Row pgxRow, Options any](
 	ctx context.Context, o *Outbox, db pgxDB[Tx, Options], name string, in In,
 	fn func(context.Context, Tx, In) (Out, error), opts ...Options,
 ) (Out, error) {
-	return transactOnce(ctx, o, pgxDatabase(db, opts), name, in, fn)
+	c := &transactCall[In, Out, Tx]{name: name, in: in, fn: fn}
+	return c.transact(ctx, o, pgxDatabase(db, opts))
 }
 
 // transactCall is one call of Transact.
@@ -64,18 +70,16 @@ type transactCall[In, Out, Tx any] struct {
 	fn   func(context.Context, Tx, In) (Out, error)
 	out  Out
 
+	sole   bool // the task makes no other change, as with Store.Task
 	called bool // fn has run in an earlier try
 }
 
 // usedName is a member of txtracker.Attempt.Finished.
 type usedName string
 
-func transactOnce[In, Out, Tx any](
-	ctx context.Context, o *Outbox, db database[Tx], name string, in In, fn func(context.Context, Tx, In) (Out, error),
-) (Out, error) {
+func (c *transactCall[In, Out, Tx]) transact(ctx context.Context, o *Outbox, db database[Tx]) (Out, error) {
 	var none Out
-	c := &transactCall[In, Out, Tx]{name: name, in: in, fn: fn}
-	c.call = call[Tx]{box: o, db: db, what: fmt.Sprintf("transact %.255q", name)}
+	c.call = call[Tx]{box: o, db: db, what: fmt.Sprintf("transact %.255q", c.name)}
 	if err := c.prepare(); err != nil {
 		return none, c.wrap(err)
 	}
@@ -87,13 +91,13 @@ func transactOnce[In, Out, Tx any](
 	if err := attempt.Conflict(); err != nil { // a fallback under another name would repeat the change
 		return none, err
 	}
-	if _, used := attempt.Finished.Load(usedName(name)); used {
+	if _, used := attempt.Finished.Load(usedName(c.name)); used {
 		return none, c.wrap(invalid("this attempt has already used the name; give each change its own"))
 	}
 	if err := c.run(ctx, c.work); err != nil {
 		return none, err
 	}
-	attempt.Finished.Store(usedName(name), true)
+	attempt.Finished.Store(usedName(c.name), true)
 	return c.out, nil
 }
 
@@ -121,17 +125,17 @@ func (c *transactCall[In, Out, Tx]) prepare() (err error) {
 	return nil
 }
 
-func (c *transactCall[In, Out, Tx]) work(ctx context.Context, app Tx, tx driverTx) (commit bool, err error) {
+func (c *transactCall[In, Out, Tx]) work(ctx context.Context, app Tx, tx driverTx) error {
 	key := c.task.Key
 	r, err := c.box.claimRecord(ctx, tx, c.task)
 	if err != nil {
-		return false, c.wrap(err)
+		return c.wrap(err)
 	}
 	if r.claims > 1 {
-		return false, c.strayClaim(key)
+		return c.strayClaim(key)
 	}
 	if r.voided > 0 {
-		return false, c.conflict("key %s was voided by its compensation, so this attempt commits nothing. "+
+		return c.conflict("key %s was voided by its compensation, so this attempt commits nothing. "+
 			"After a restore or a rewind, list the records whose keys start with the job's ID, "+
 			"and submit the work again only if none of them still holds the change", key)
 	}
@@ -139,26 +143,32 @@ func (c *transactCall[In, Out, Tx]) work(ctx context.Context, app Tx, tx driverT
 		c.task.Attempt.NoteCommit()
 	}
 	if at := slices.IndexFunc(r.changes, func(other change) bool { return other.Name == c.name }); at >= 0 {
-		return false, c.replay(ctx, r.changes[at])
+		if err := c.replay(ctx, r.changes[at]); err != nil {
+			return err
+		}
+		return c.wrap(c.box.releaseRecord(ctx, tx, c.task, r, r.changes))
+	}
+	if c.sole && len(r.changes) > 0 { // it may be this change under its previous name
+		return foreignChange(r.changes[0].Name, c.name)
 	}
 	if len(r.changes) >= maxChanges {
-		return false, c.wrap(sdk.Permanent(fmt.Errorf("%w: key %s has %d changes, which is the limit; "+
+		return c.wrap(sdk.Permanent(fmt.Errorf("%w: key %s has %d changes, which is the limit; "+
 			"make several in one call", sdk.ErrTooLarge, key, maxChanges)))
 	}
 	if err := c.checkInputIntact(); err != nil {
-		return false, c.wrap(err)
+		return c.wrap(err)
 	}
 	c.called = true
 	out, err := c.fn(ctx, app, c.in)
 	if err != nil {
-		return false, err
+		return err
 	}
 	result, err := c.encode(ctx, out)
 	if err != nil {
-		return false, c.wrap(err)
+		return c.wrap(err)
 	}
 	changes := append(r.changes, change{Name: c.name, Sum: c.sum, Result: result})
-	return true, c.wrap(c.box.releaseRecord(ctx, tx, c.task, key, changes))
+	return c.wrap(c.box.releaseRecord(ctx, tx, c.task, r, changes))
 }
 
 // checkInputIntact keeps fn from running again on an input that it has modified, through a slice, map
@@ -194,7 +204,9 @@ func (c *transactCall[In, Out, Tx]) replay(ctx context.Context, recorded change)
 			"If the input holds something that each attempt reads or generates, move that into the function, "+
 			"and compensate this job", c.task.Key)
 	}
-	c.warnIfNotFailed(ctx)
+	if !c.sole {
+		c.warnIfNotFailed(ctx)
+	}
 	doc, err := private.Of(sdk.ClientOf(ctx)).Unseal(recorded.Result)
 	if err != nil {
 		return c.wrap(err) // another worker may have the key
