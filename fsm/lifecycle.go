@@ -298,6 +298,7 @@ func (features) PeekSignals(t *txn.Tx, j *job.Job, limit int) []job.BufferedSign
 // TaskDead is called when a task has failed permanently, or has used up its attempts or crashes.
 func (features) TaskDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
 	webhooks.TaskDead(t, j, ref, tk, e)
+	stream.Failed(t, j, ref)
 }
 
 // JobReopened is called when RetryJob makes an ended job run again, before it starts.

@@ -181,7 +181,9 @@ func (b *Batch) Status(ctx context.Context) (status *BatchStatus, err error) {
 const batchPause = time.Second
 
 // Await polls the batch at least once a second until it is COMPLETE, SUCCESS, CANCELED or EXPIRED.
-// A COMPLETE batch can still succeed later if its failed jobs are retried.
+// Unless all jobs have succeeded, it returns an error beside the status, which matches [ErrJobFailed] if
+// one has failed, and otherwise [ErrJobCanceled]. A COMPLETE batch can still succeed later if its failed
+// jobs are retried.
 func (b *Batch) Await(ctx context.Context) (*BatchStatus, error) {
 	for pause := 20 * time.Millisecond; ; pause = min(2*pause, batchPause) {
 		status, err := b.Status(ctx)
@@ -189,8 +191,15 @@ func (b *Batch) Await(ctx context.Context) (*BatchStatus, error) {
 			return nil, err
 		}
 		switch State(status.State) {
-		case BatchComplete, Success, Canceled, BatchExpired:
+		case Success:
 			return status, nil
+		case BatchComplete, Canceled, BatchExpired:
+			kind := ErrJobCanceled
+			if status.Failed > 0 {
+				kind = ErrJobFailed
+			}
+			return status, fmt.Errorf("sdk: batch %s is %s, and %d of its %d jobs have succeeded: %w",
+				b.id, status.State, status.Succeeded, status.Total, kind)
 		}
 		t := time.NewTimer(pause)
 		select {

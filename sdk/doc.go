@@ -104,7 +104,7 @@
 //   - Timeouts and heartbeats: [Timeout], [HeartbeatTimeout], [JobTimeout], [StartBy].
 //   - Inside a handler: [Info], [Key], [Fence], [Progress], [Log].
 //   - Checkpoints: [Save]. For several steps with side effects, use package durable.
-//   - Streaming output to readers: [NewStream], [Stream.AppendTopLevel], [Stream.Follow],
+//   - Streaming output to readers: [NewStream], [Stream.Append], [Stream.Follow],
 //     [Stream.Handler].
 //   - Never running twice: [AtMostOnce].
 //

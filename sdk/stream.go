@@ -26,8 +26,8 @@ var (
 )
 
 // Stream is a named sequence of values that a job's tasks append and that readers follow, such as
-// the text of a model's answer. It is stored with the job. When work runs again, the values that it
-// had appended are withdrawn, and readers are told so.
+// the text of a model's answer. It is stored with the job. When work runs again or fails for
+// good, the values that it had appended are withdrawn, and readers are told so.
 type Stream[T any] struct{ name string }
 
 // NewStream declares an output stream. It panics on an invalid name.
@@ -41,7 +41,7 @@ type StreamEvent[T any] struct {
 	Values []T
 	ID     uint64 // of an event with Values; later events have greater IDs
 	// Source is an opaque ID of the task, or the step of a function, that has appended Values. It
-	// tells apart the output of parallel tasks, or that of a failed step and of its fallback.
+	// tells apart the output of parallel tasks.
 	Source string
 	// Withdrawn has the IDs of earlier events whose values no longer count, in ascending order. The
 	// reader may not have received all of them.
@@ -52,11 +52,8 @@ type StreamEvent[T any] struct {
 	Cursor  string // continues after this event
 }
 
-// Append adds a value to the stream of the running task's own job. In a task or function that runs as
-// a call or child job, use [Stream.AppendTopLevel], or the readers of the top-level job miss it.
-//
-// The values of a failed attempt are withdrawn only when the same task or step runs again. So choose
-// a fallback, such as another model, inside one step by [TaskInfo.Attempt], and not in a second step.
+// Append adds a value to the stream of the top-level job, also in a call or child job. A detached job
+// and a compensation job are their own top level.
 //
 // A value has up to 64 KiB of JSON, and a string must be valid UTF-8. In a durable function, call
 // Append inside a step. While [Once] is running, use the context of its function. Append panics
@@ -72,12 +69,6 @@ type StreamEvent[T any] struct {
 // again: return its error instead.
 func (s *Stream[T]) Append(ctx context.Context, v T) error {
 	return appendValue(ctx, streams.Key{Name: s.name}, v)
-}
-
-// AppendTopLevel is like [Stream.Append] for the stream of the top-level job, so that calls and child
-// jobs can reach its readers. A detached job and a compensation job are their own top level.
-func (s *Stream[T]) AppendTopLevel(ctx context.Context, v T) error {
-	return appendValue(ctx, streams.Key{Name: s.name, TopLevel: true}, v)
 }
 
 // Follow yields the events of a job's stream after a cursor, or all of them if cursor is empty. It

@@ -26,7 +26,7 @@ type TaskInfo struct {
 	Worker   string    // name of this worker
 	Deadline time.Time // when the attempt's Timeout expires; zero: none
 	Schedule string    // the schedule that created the job; "": none
-	Tick     time.Time // the scheduled time of the job's run; zero: none
+	Tick     time.Time // the scheduled time of the job's run, in the schedule's zone; zero: none
 }
 
 // Info describes the running task. It panics outside a task.
@@ -34,13 +34,9 @@ func Info(ctx context.Context) TaskInfo {
 	a := worker.AttemptOf(ctx, "Info")
 	deadline, _ := ctx.Deadline()
 	m := a.Assignment()
-	var tick time.Time
-	if m.TickMs != 0 {
-		tick = time.UnixMilli(m.TickMs)
-	}
 	attempt, crashes := a.Counts()
 	return TaskInfo{
-		Schedule: m.Schedule, Tick: tick,
+		Schedule: m.Schedule, Tick: a.Tick(),
 		Job: m.Job, Workflow: m.Workflow, Step: m.Step, Task: m.Kind, Shard: m.Task.GetShard(),
 		Attempt: attempt, Crashes: crashes, Queue: m.Queue, Worker: a.Worker().Name,
 		Deadline: deadline,

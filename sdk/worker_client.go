@@ -64,6 +64,8 @@ func (c workerClient) CallForTask(ctx context.Context, call worker.Call) error {
 	return err
 }
 
+func (c workerClient) HasCodec() bool { return c.cfg.Codec != nil }
+
 func (c workerClient) HasView(ctx context.Context, job, view string) (has, denied bool) {
 	at, err := c.readView(ctx, view, job, new(any))
 	return !at.IsZero(), isDenied(err)

@@ -94,3 +94,7 @@ func Reason(reason string) string {
 	text, _ := apply(reasons, reason, 0)
 	return text
 }
+
+// OtherInput is in the reason for a hold whose code passes a call another input than the recorded one.
+// Workers write it and the cluster stores it, so it must not change.
+const OtherInput = "it was recorded with another input"

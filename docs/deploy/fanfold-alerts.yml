@@ -128,7 +128,9 @@ groups:
           summary: '{{ if $labels.queue }}Queue {{ $labels.queue }}{{ else }}The cluster{{ end }} has used {{ $value | humanizePercentage }} of its quota. At 100%, submissions are rejected.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldbudgetused
       - alert: FanfoldTasksDie
-        expr: max by (job) (increase(fanfold_tasks_dead_total[10m])) > 0
+        expr: >-
+          max by (job) (increase(fanfold_tasks_dead_total[10m])) > 0
+          and max by (job) (fanfold_problems{code="DEAD_JOBS"}) > 0
         labels: {severity: warning}
         annotations:
           summary: 'Tasks in {{ $labels.job }} failed permanently. Check the dead-letter queue.'

@@ -169,8 +169,12 @@ tests:
     interval: 1m
     input_series:
       - {series: 'fanfold_node_info{job="f", instance="n1"}', values: 1x60}
-      - {series: 'fanfold_tasks_dead_total{job="f"}', values: 3x55 4x5}
+      - {series: 'fanfold_tasks_dead_total{job="f"}', values: 3x25 4x29 5x5}
+      - {series: 'fanfold_problems{job="f", code="DEAD_JOBS", severe="false"}', values: _x56 1x4}
     promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"}) # its parent has handled the first failure
+        eval_time: 30m
+        exp_samples: []
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 1h
         exp_samples:

@@ -2203,6 +2203,7 @@ type JobOptions struct {
 	Schedule   string `protobuf:"bytes,30,opt,name=schedule,proto3" json:"schedule,omitempty"`                       // name of the schedule
 	TickMs     int64  `protobuf:"varint,31,opt,name=tick_ms,json=tickMs,proto3" json:"tick_ms,omitempty"`            // scheduled time of this run, in Unix ms
 	ScheduleId []byte `protobuf:"bytes,32,opt,name=schedule_id,json=scheduleId,proto3" json:"schedule_id,omitempty"` // 16-byte ID that the schedule had when it created the job
+	TickZone   string `protobuf:"bytes,33,opt,name=tick_zone,json=tickZone,proto3" json:"tick_zone,omitempty"`       // as in apiv1.Assignment; from version 12
 	// Checkpoints, logs and codecs: 60-69.
 	// metadata for handlers, such as trace IDs; at most 32 and 8 KiB in total
 	Headers map[string]string `protobuf:"bytes,60,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -2356,6 +2357,13 @@ func (x *JobOptions) GetScheduleId() []byte {
 		return x.ScheduleId
 	}
 	return nil
+}
+
+func (x *JobOptions) GetTickZone() string {
+	if x != nil {
+		return x.TickZone
+	}
+	return ""
 }
 
 func (x *JobOptions) GetHeaders() map[string]string {
@@ -8513,7 +8521,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\rnot_before_ms\x18\x05 \x01(\x03R\vnotBeforeMs\x12\x1b\n" +
 	"\tretain_ms\x18\x06 \x01(\x03R\bretainMs\x12\x10\n" +
 	"\x03key\x18\a \x01(\tR\x03key\x12\x18\n" +
-	"\aoptions\x18\b \x01(\fR\aoptions\"\xf9\t\n" +
+	"\aoptions\x18\b \x01(\fR\aoptions\"\x96\n" +
+	"\n" +
 	"\n" +
 	"JobOptions\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\tR\tpartition\x12\x1a\n" +
@@ -8532,7 +8541,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\bschedule\x18\x1e \x01(\tR\bschedule\x12\x17\n" +
 	"\atick_ms\x18\x1f \x01(\x03R\x06tickMs\x12\x1f\n" +
 	"\vschedule_id\x18  \x01(\fR\n" +
-	"scheduleId\x12A\n" +
+	"scheduleId\x12\x1b\n" +
+	"\ttick_zone\x18! \x01(\tR\btickZone\x12A\n" +
 	"\aheaders\x18< \x03(\v2'.fanfold.fsm.v1.JobOptions.HeadersEntryR\aheaders\x12\x17\n" +
 	"\aundo_of\x18F \x01(\fR\x06undoOf\x12\x16\n" +
 	"\x06parent\x18P \x01(\fR\x06parent\x12\x1f\n" +

@@ -54,6 +54,7 @@ func Context(t testing.TB, opts ...ContextOption) context.Context {
 	}
 	if !info.Tick.IsZero() {
 		task.TickMs = info.Tick.UnixMilli()
+		task.TickZone = info.Tick.Format("-07:00") + "[" + info.Tick.Location().String() + "]"
 	}
 	logger := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	worker := sdk.NewWorker(NewClient(t), sdk.WorkerConfig{Name: cmp.Or(info.Worker, "test"), Logger: logger})

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-var notUndone = describe("jobs_not_undone", "Jobs whose compensation is stuck.")
+var notUndone = describe("jobs_not_undone", "Jobs whose compensation is stuck, or has left out an effect.")
 
 // compensationScanInterval limits the cost of frequent scrapes, because each count scans the dead
 // jobs.

@@ -35,14 +35,11 @@ func (f *Facts) uncertainEffects() (all []found) {
 	return all
 }
 
-// uncertainWorkflow names the oldest jobs of a workflow, whose lists retention deletes first.
+// uncertainWorkflow names the oldest jobs of a workflow.
 func (f *Facts) uncertainWorkflow(jobs []fsm.DeadView) *apiv1.Problem {
 	oldest := jobs[0]
 	evidence := fmt.Sprintf("This affects %s. The oldest ended %s ago, and lists %s.",
 		humanize.Plural(uint64(len(jobs)), "failed or canceled job"), f.age(oldest.FinishedMS), oldest.Message)
-	if left := oldest.PurgeMS - f.NowMS; left > 0 {
-		evidence += " Its retention ends in " + humanize.Millis(left) + "."
-	}
 	var next []string
 	for _, j := range jobs[1:min(len(jobs), maxUncertainNamed)] {
 		next = append(next, j.ID.String())
@@ -55,8 +52,8 @@ func (f *Facts) uncertainWorkflow(jobs []fsm.DeadView) *apiv1.Problem {
 		Job:      oldest.ID.String(),
 		SinceMs:  oldest.FinishedMS,
 		Evidence: evidence,
-		Advice: "Look up the listed keys in the other system before retention deletes the job. Purge it only " +
-			"when all its effects are settled. The step option UndoUncertain compensates such tasks.",
+		Advice: "Look up the listed keys in the other system, and settle their effects. Then purge the job, " +
+			"which retention keeps until then.",
 		Command: f.command("job", "show", oldest.ID.String()),
 	}
 }

@@ -48,6 +48,7 @@ func WriteOffCall(t *txn.Tx, at record.TaskRef, cause *fsmpb.Error) {
 	}
 	link = slices.Clone(link[:len(record.JobID{})])
 	if cause != nil {
+		Dismiss(t, at)
 		e := record.NewEncoder(8 + len(cause.Type))
 		e.Str(cause.Type)
 		e.Str("") // the journal has the message

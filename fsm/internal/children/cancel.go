@@ -128,6 +128,7 @@ func StepCleared(t *txn.Tx, j *job.Job, i uint32) {
 	finishSweep(t, j, ref)
 	workflow.EachChild(t, ref, func(at record.TaskRef) bool {
 		if at.Step == i {
+			Dismiss(t, at)
 			t.Del(record.KeyChild(at))
 		}
 		return at.Step == i

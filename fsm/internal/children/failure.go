@@ -30,7 +30,20 @@ func WrittenOff(r reader, at record.TaskRef) bool {
 	return len(r.Get(record.KeyChild(at))) > len(record.JobID{})
 }
 
+// Dismiss removes the child of a step, item or call from the dead-letter queue, because its parent has
+// handled its failure or is about to replace it. No operator has to, or could, retry it.
+func Dismiss(t *txn.Tx, at record.TaskRef) {
+	if !t.Since(meta.VersionHandledErrors) {
+		return
+	}
+	t.Spend(txn.KeyCost)
+	if c := workflow.Child(t, at); c != nil && c.State == record.JobFailure {
+		t.Del(record.KeyDead(c.Namespace, c.FinishedMS, c.ID))
+	}
+}
+
 func writeOff(t *txn.Tx, c *job.Job, at record.TaskRef) {
+	Dismiss(t, at)
 	cause := rootCause(t, c)
 	e := record.NewEncoder(8 + len(cause.Type) + len(cause.Message))
 	e.Str(cause.Type)

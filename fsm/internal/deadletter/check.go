@@ -19,11 +19,15 @@ func (c Checker) CheckJob(j *job.Job) {
 		return
 	}
 	want := newDeadJob(j, e, func(id uint32) string { return c.Machine.QueueByID(id).Name })
+	got := c.Machine.Stored().Get(want.key())
+	mayBeHandled := len(j.Opts.Parent) > 0 && c.Env.State.Version >= meta.VersionHandledErrors
+	if mayBeHandled && got == nil {
+		return
+	}
 	if c.Memory[txn.MemoryDead] == nil {
 		c.Memory[txn.MemoryDead] = make(map[string]bool)
 	}
 	c.Memory[txn.MemoryDead].(map[string]bool)[string(want.key())] = true
-	got := c.Machine.Stored().Get(want.key())
 	if len(got) > len(want.encode()) { // an entry from before VersionErrorGroups has no group
 		want.group = job.ErrorGroup(e, meta.VersionErrorGroups)
 	}

@@ -1,6 +1,6 @@
 // Package deadletter implements the dead-letter queue: an index of the jobs in
 // FAILURE, ordered by namespace and end time. A job is in the index exactly while it is in that
-// state and no fork has replaced it.
+// state, no fork has replaced it, and no parent has handled its failure (children.Dismiss).
 //
 // View.Dead lists the jobs, and View.DeadGroups groups them by error. DiscardJob deletes one
 // job. StartRedrive starts a redrive, which retries or discards all matching jobs at a limited
@@ -122,11 +122,11 @@ func JobEnded(t *txn.Tx, j *job.Job) {
 // Precondition: j.FinishedMS is still set.
 func EndUndone(t *txn.Tx, j *job.Job) {
 	if j.State == record.JobFailure {
-		t.Del(keyDead(j.Namespace, j.FinishedMS, j.ID))
+		t.Del(record.KeyDead(j.Namespace, j.FinishedMS, j.ID))
 	}
 }
 
-func (e *deadJob) key() []byte { return keyDead(e.namespace, e.finishedMS, e.id) }
+func (e *deadJob) key() []byte { return record.KeyDead(e.namespace, e.finishedMS, e.id) }
 
 // newDeadJob builds the entry for a job that failed with error e.
 func newDeadJob(j *job.Job, e *fsmpb.Error, queueName func(uint32) string) *deadJob {
@@ -176,14 +176,6 @@ func discard(t *txn.Tx, j *job.Job) {
 	t.ClearTimer(j.PurgeMS, record.TimerPurgeJob, record.TaskRef{Job: j.ID})
 	manage.Purge(t, j)
 	t.Counters().JobsDiscarded++
-}
-
-func prefixDead(namespace string) []byte {
-	return append(append(record.NewKey(record.TagDead), namespace...), 0)
-}
-
-func keyDead(namespace string, finished int64, id record.JobID) []byte {
-	return append(record.BigEndian.AppendUint64(prefixDead(namespace), uint64(finished)), id[:]...)
 }
 
 func parseDead(k []byte) *deadJob {

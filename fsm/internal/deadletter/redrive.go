@@ -416,8 +416,8 @@ func topLevel(t *txn.Tx, d *redrive, j *job.Job) *job.Job {
 // would be retried forever.
 func nextDead(t *txn.Tx, d *redrive, n int) (dead []*deadJob, scanned int) {
 	filter := t.Clock().Filter(d.start.Filter)
-	low := append(keyDead(d.start.Namespace, max(d.cursorMS, filter.GetSinceMs()), d.cursorJob), 0)
-	high := keyDead(d.start.Namespace, d.startedMS+1, record.JobID{})
+	low := append(record.KeyDead(d.start.Namespace, max(d.cursorMS, filter.GetSinceMs()), d.cursorJob), 0)
+	high := record.KeyDead(d.start.Namespace, d.startedMS+1, record.JobID{})
 	t.Ascend(low, high, redriveScan, func(k, v []byte) {
 		if len(dead) == n {
 			return

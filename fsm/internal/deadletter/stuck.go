@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
+
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/record"
@@ -14,8 +16,9 @@ import (
 // Stuck compensations are found through their index (record.KeyStuck), and also in the dead-letter
 // queue, which is the only source until the upgrade to version 9 has built that index.
 
-// NotUndone counts the stuck compensations of all namespaces. Each stands for a job whose effects
-// are still in place. It scans at most 100,000 entries of each source.
+// NotUndone counts the jobs of all namespaces whose effects are still in place: the stuck
+// compensations, and those that manage.LeftEffect finds.
+// It scans at most 100,000 entries of each source.
 func (v View) NotUndone() (n uint64, err error) {
 	defer record.Catch(&err)
 	found := map[record.JobID]bool{}
@@ -27,6 +30,15 @@ func (v View) NotUndone() (n uint64, err error) {
 	v.Disk.Scan([]byte{record.TagDead}, []byte{record.TagDead + 1}, func(k, b []byte) bool {
 		if e := decodeDead(k, b); !found[e.id] && v.isCompensation(e) {
 			found[e.id] = true
+		}
+		left--
+		return left > 0
+	})
+	a := v.Ancestry()
+	left = maxUncertainReads
+	v.Disk.Scan([]byte{record.TagUncertain}, []byte{record.TagUncertain + 1}, func(k, _ []byte) bool {
+		if j := a.Job(uncertaineffect.ParseIndex(k)); j != nil && manage.LeftEffect(a, j) {
+			found[j.ID] = true
 		}
 		left--
 		return left > 0
@@ -115,7 +127,7 @@ func (v View) stuck(j *job.Job) DeadView {
 		}
 		return d
 	}
-	key := keyDead(j.Namespace, j.FinishedMS, j.ID)
+	key := record.KeyDead(j.Namespace, j.FinishedMS, j.ID)
 	if b := v.Disk.Get(key); b != nil {
 		return v.dead(decodeDead(key, b))
 	}

@@ -32,7 +32,6 @@ func (v View) UncertainJobs(namespace string) (jobs []DeadView, more bool, err e
 				ID:         j.ID,
 				Workflow:   j.Plan.Graph.Name,
 				FinishedMS: v.State.Shown(j.FinishedMS),
-				PurgeMS:    v.State.Shown(j.PurgeMS),
 				Message:    "step " + tasks[0].Step + ": " + tasks[0].Reason(),
 			})
 		}

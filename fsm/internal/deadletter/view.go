@@ -17,8 +17,7 @@ type DeadView struct {
 	Workflow, Step, Queue string
 	ErrorType, Message    string // Message is truncated to 200 bytes
 	Fingerprint           uint64
-	Canceled              bool  // only from FailedCompensations; Message is then the reason
-	PurgeMS               int64 // only from UncertainJobs: when its retention ends
+	Canceled              bool // only from FailedCompensations; Message is then the reason
 }
 
 // DeadToken is a page token for the dead-letter queue. The zero value starts at the newest job.
@@ -114,10 +113,10 @@ func addName(names []string, name string) []string {
 // eachDead calls f for the dead jobs of a namespace, the newest first, until f returns false.
 func (v View) eachDead(namespace string, after DeadToken, f func(e *deadJob, scanned int) bool) (err error) {
 	defer record.Catch(&err)
-	low := prefixDead(namespace)
+	low := record.KeyDeadIn(namespace)
 	high := record.PrefixEnd(low)
 	if after != (DeadToken{}) {
-		high = keyDead(namespace, after.FinishedMS, after.ID)
+		high = record.KeyDead(namespace, after.FinishedMS, after.ID)
 	}
 	it := v.Disk.Iter(low, high)
 	defer func() { record.Must(it.Close()) }()

@@ -75,6 +75,9 @@ type Step struct {
 	// V12Rules selects the Go SDK's rules of meta.VersionStepRules for the step's sub-steps or
 	// journal. See txn.Tx.GetsV12Rules.
 	V12Rules bool
+	// LacksDefaults is set until the step's first lease if no worker had announced its task when the job
+	// was created. It is false before meta.VersionLateDefaults.
+	LacksDefaults bool
 }
 
 // Ref returns the reference to a step, which for a plain step is also that to its task.

@@ -24,6 +24,11 @@ func (j *Job) FindCut(r Reader, g *dag.Graph, cut *fsmpb.JournalCut) (step uint3
 	return 0, nil, refusal.New(refusal.CodeConflict, "the journal of job %s has changed: choose the entry again", j.ID)
 }
 
+// HeldBefore reports whether the function is held at a recorded entry, and from is the one after its last.
+func (h *Journal) HeldBefore(from uint64) bool {
+	return h.Hold != nil && h.Hold.Entry <= h.Count && from > h.Count
+}
+
 // MayRetryFrom rejects a retry from an entry of a function that the retry would not resume.
 func (j *Job) MayRetryFrom(r Reader, g *dag.Graph, step uint32) *refusal.Refusal {
 	switch name := g.Steps[step].Name; g.Rerun(j.History(r, g))[step] {

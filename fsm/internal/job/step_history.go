@@ -44,14 +44,15 @@ const (
 
 // The history shares a varint with Step.Waiting, which has the low 20 bits.
 const (
-	v12RulesBit    = 1 << 20
-	outcomeMarks   = MarkRejected | MarkMayHaveActed
-	outcomeShift   = 19      // moves outcomeMarks to bits 28 and 29
-	placeBit       = 1 << 30 // Step.Place follows
-	leftRunningBit = 1 << 31 // encodes MarkLeftRunning, which does not fit in the byte of marks
-	marksShift     = 32
-	epochShift     = 40
-	MaxEpoch       = 1<<(64-epochShift) - 1
+	lacksDefaultsBit = 1 << 21
+	v12RulesBit      = 1 << 20
+	outcomeMarks     = MarkRejected | MarkMayHaveActed
+	outcomeShift     = 19      // moves outcomeMarks to bits 28 and 29
+	placeBit         = 1 << 30 // Step.Place follows
+	leftRunningBit   = 1 << 31 // encodes MarkLeftRunning, which does not fit in the byte of marks
+	marksShift       = 32
+	epochShift       = 40
+	MaxEpoch         = 1<<(64-epochShift) - 1
 )
 
 func (s *Step) encodeWaiting(e *record.Encoder) {
@@ -66,6 +67,9 @@ func (s *Step) encodeWaiting(e *record.Encoder) {
 	}
 	if s.V12Rules {
 		n |= v12RulesBit
+	}
+	if s.LacksDefaults {
+		n |= lacksDefaultsBit
 	}
 	if s.Place.Exists() {
 		e.Uint(n | placeBit)
@@ -85,7 +89,8 @@ func (s *Step) decodeWaiting(d *record.Decoder) {
 		s.Place = decodePlace(d)
 	}
 	s.V12Rules = n&v12RulesBit != 0
-	n &^= v12RulesBit
+	s.LacksDefaults = n&lacksDefaultsBit != 0
+	n &^= v12RulesBit | lacksDefaultsBit
 	marks := StepMarks(uint8(n >> marksShift))
 	marks |= StepMarks(n>>outcomeShift) & outcomeMarks
 	n &^= uint64(outcomeMarks) << outcomeShift

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/fanfold/fanfold/fsm/internal/stream"
+
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -123,6 +125,7 @@ func (a attempt) recordFailure(step *fsmpb.JournalRecord, failure *fsmpb.Error) 
 	if h.ID == 0 {
 		h.ID = a.fence.Index
 	}
+	stream.Failed(a.t, a.j, a.ref)
 	a.noteKeyGeneration(w.entries[0])
 	if h.IsGap(n) {
 		a.fill(h, n, w.entries[0])
@@ -149,6 +152,7 @@ func (a attempt) noteRejection(h *job.Journal, n uint64, e *job.Entry) {
 	if e.Kind != job.EntryStep || e.Err == nil {
 		return
 	}
+	stream.Failed(a.t, a.j, a.ref)
 	tk := a.task()
 	triedBefore := h.BegunStep() != nil || tk.Attempts > 0 || tk.Crashes > 0
 	a.noteKeyGeneration(e)

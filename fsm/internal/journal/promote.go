@@ -57,11 +57,7 @@ func (f function) promote(h *job.Journal) *refusal.Refusal {
 		}
 	}
 	for _, g := range all {
-		hash := job.GraphHashOf(g.encoded)
-		t.SpendSteps(g.j)
-		t.Refer(hash, g.encoded)
-		t.Unrefer(g.j.Graph)
-		g.j.Graph, g.j.Plan, g.j.Dirty = hash, t.Env.PlanOf(t, hash, g.j.Namespace), true
+		t.ReplaceGraph(g.j, g.encoded)
 	}
 	return nil
 }

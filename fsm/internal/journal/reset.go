@@ -88,6 +88,9 @@ func (f function) deleteLeftover(h *job.Journal, putBack bool, budget int) (cons
 			signals.PutBackFrom(f.t, f.j, name, e)
 		}
 		if e.Kind == job.EntryCall {
+			if e.Err != nil || !e.Finished() {
+				children.Dismiss(f.t, f.link(n))
+			}
 			f.t.Del(record.KeyChild(f.link(n)))
 			if f.j.StableIDs {
 				h.CutCalls++

@@ -32,6 +32,10 @@ func rewind(t *txn.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
 	for _, cut := range plan.Cuts {
 		f := function{t, cut.Job, cut.Job.Ref(cut.Step)}
 		h := f.header()
+		if cut.Accepts {
+			f.acceptInputs(h)
+			return txn.Answer{Job: j.ID, State: j.State}
+		}
 		h.Messages.Resend = c.Resend
 		if plan.Root == nil {
 			f.rewindUnfinished(h, cut)
@@ -103,6 +107,22 @@ func (f function) rewindUnfinished(h *job.Journal, cut manage.Cut) {
 		compensation.DiscardCall(f.t, child)
 	}
 	f.resumeCalls(reopened)
+}
+
+// acceptInputs lets a held function continue with code that would pass its calls other inputs, as after
+// a change of a price. What was recorded stays as it is.
+func (f function) acceptInputs(h *job.Journal) {
+	for n := uint64(1); n <= h.Count; n++ {
+		f.t.Spend(txn.KeyCost)
+		if e := f.entry(n); e.Kind == job.EntryCall || e.Kind == job.EntryCompensation {
+			e.Kept = true
+			f.put(n, e)
+		}
+	}
+	h.ID = f.t.Index
+	f.unlist(h)
+	f.save(h)
+	f.restart()
 }
 
 // restart queues a function that is in RETRY or PENDING, with all of its attempts.

@@ -54,7 +54,7 @@ func (m *Machine) Submitted(all []*fsmpb.SubmitJob) (known []bool, err error) {
 
 // Ancestry returns a reader of the families of jobs.
 func (v *View) Ancestry() manage.StoredAncestry {
-	return manage.StoredAncestry{Reader: v.Disk, Graphs: &v.Machine.Graphs, Version: v.State.Version}
+	return manage.StoredAncestry{Committed: v.Disk, Graphs: &v.Machine.Graphs, Version: v.State.Version}
 }
 
 // MayRetry returns the refusal that RetryJob would give for an existing job, or nil. It leaves out

@@ -15,6 +15,7 @@ import (
 // StoredAncestry, so that a retry and its dry run share one rule.
 type Ancestry interface {
 	job.Reader
+	Ascend(low, high []byte, limit int, f func(key, value []byte))
 	Since(gate uint32) bool
 	Job(id record.JobID) *job.Job
 	History(j *job.Job) []dag.StepHistory
@@ -23,7 +24,7 @@ type Ancestry interface {
 // StoredAncestry implements Ancestry on committed state, for readers outside Apply. It must not
 // touch Apply's caches, so it builds a partial plan for each job, without queues and task kinds.
 type StoredAncestry struct {
-	job.Reader
+	job.Committed
 	Graphs  *txn.GraphCache
 	Version uint32
 }

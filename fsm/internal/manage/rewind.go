@@ -31,6 +31,9 @@ type Cut struct {
 	// Resumes is set if the rewind names entry Keep, a failed call whose job keeps what it has
 	// done.
 	Resumes bool
+	// Accepts is set if the function is held at an earlier entry, and the rewind names the end of its
+	// journal. Nothing is removed then, and replays accept the recorded inputs.
+	Accepts bool
 }
 
 // cutAt returns the cut that runs a function again from entry n.
@@ -61,6 +64,7 @@ func PlanRewind(a Ancestry, j *job.Job, from *fsmpb.JournalCut) (*Rewind, *refus
 	}
 	plan := &Rewind{Cuts: []Cut{cutAt(a, j, step, from.Entry)}}
 	if !j.State.Ended() && a.Since(meta.VersionRewind) {
+		plan.Cuts[0].Accepts = h.HeldBefore(from.Entry) && a.Since(meta.VersionAcceptInputs)
 		return plan, mayRewindUnfinished(j, step, h)
 	}
 	if r := j.MayRetry(); r != nil {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
+
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
@@ -21,6 +23,9 @@ const (
 	// KeptForParent is a detached child whose result a retry of its parent would collect. Without
 	// it, the retry would do its work again under new idempotency keys.
 	KeptForParent
+	// KeptForEffect is a top-level job that has failed or was canceled, and lists a task as not
+	// compensated. Its list is the only trace of that effect.
+	KeptForEffect
 )
 
 // WhyKept returns the reason to keep a job, of those that VersionKeepUnsettled adds to StillNeeded.
@@ -33,8 +38,19 @@ func WhyKept(a Ancestry, j *job.Job) Kept {
 		return KeptForCompensation
 	case uncollected(a, j):
 		return KeptForParent
+	case a.Since(meta.VersionKeepUncertain) && LeftEffect(a, j):
+		return KeptForEffect
 	}
 	return NotKept
+}
+
+// LeftEffect reports whether j is such a job. The tasks of its children are in its own list.
+func LeftEffect(a Ancestry, j *job.Job) bool {
+	mayBeIndexed := len(j.Opts.Parent) == 0 && j.State != record.JobSuccess && j.Plan.Graph.Compensable()
+	if !mayBeIndexed || a.Get(uncertaineffect.KeyIndex(j.Namespace, j.ID)) == nil {
+		return false
+	}
+	return len(uncertaineffect.List(a, j, j.Plan.Graph)) > 0
 }
 
 // KeptHint returns the end of a rejection by a byte quota, for which a shorter retention may be no

@@ -171,6 +171,13 @@ const (
 	VersionStepRules   = Version12 // job.Step.V12Rules
 	VersionCommit      = Version12 // WriteJournal.spent, commit and final
 	VersionErrorChains = Version12 // Error.chain
+
+	VersionLateDefaults  = Version12 // job.Step.LacksDefaults
+	VersionKeepUncertain = Version12 // retention keeps a failed job that lists an uncompensated task
+	VersionHandledErrors = Version12 // a child job whose failure is handled leaves the dead-letter queue
+	VersionFailedStreams = Version12 // the stream values of a task or step that fails for good are withdrawn
+	VersionTickZones     = Version12 // JobOptions.tick_zone
+	VersionAcceptInputs  = Version12 // a rewind past the entry of a hold accepts the recorded inputs
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later

@@ -112,7 +112,7 @@ func (s *storageScan) keptAs(id record.JobID, kind string) string {
 		s.lastKept = manage.WhyKept(a, a.Job(id))
 	}
 	switch s.lastKept {
-	case manage.KeptForCompensation:
+	case manage.KeptForCompensation, manage.KeptForEffect:
 		return "stuck compensations"
 	case manage.KeptForParent:
 		return "uncollected detached children"

@@ -538,3 +538,11 @@ func ParseChild(k []byte) TaskRef {
 	}
 	return r
 }
+
+// KeyDeadIn returns the prefix of a namespace in the dead-letter queue.
+func KeyDeadIn(namespace string) []byte { return append(append(NewKey(TagDead), namespace...), 0) }
+
+// KeyDead returns the key of a failed job in the dead-letter queue.
+func KeyDead(namespace string, finished int64, id JobID) []byte {
+	return append(BigEndian.AppendUint64(KeyDeadIn(namespace), uint64(finished)), id[:]...)
+}

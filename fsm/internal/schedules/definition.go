@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -223,12 +225,16 @@ func (s *schedule) lateLimit() int64 {
 // jobOptions returns the user's encoded job options, followed by the schedule's name, the run's
 // time and the schedule's ID. Concatenating protobuf encodings merges the messages. The fields are
 // encoded by hand so that the bytes never depend on the version of the protobuf library.
-func (s *schedule) jobOptions(tickMS int64) []byte {
+func (s *schedule) jobOptions(t *txn.Tx, tickMS int64) []byte {
 	b := slices.Clip(s.options)
 	b = protowire.AppendTag(b, 30, protowire.BytesType)
 	b = protowire.AppendString(b, s.name)
 	b = protowire.AppendTag(b, 31, protowire.VarintType)
 	b = protowire.AppendVarint(b, uint64(tickMS))
+	if t.Since(meta.VersionTickZones) {
+		b = protowire.AppendTag(b, 33, protowire.BytesType)
+		b = protowire.AppendString(b, time.UnixMilli(tickMS).In(s.loc).Format("-07:00")+"["+s.loc.String()+"]")
+	}
 	b = protowire.AppendTag(b, 32, protowire.BytesType)
 	return protowire.AppendBytes(b, s.id[:])
 }

@@ -166,7 +166,7 @@ func submitRun(t *txn.Tx, s *schedule, a *progress, at int64, id record.JobID, o
 	if j := t.Job(id); j != nil {
 		answer.State = j.State
 	} else {
-		graph, options := s.graph, s.jobOptions(s.toWall(t.Clock(), at))
+		graph, options := s.graph, s.jobOptions(t, s.toWall(t.Clock(), at))
 		if s.byName {
 			o, _ := job.ParseOptions(s.options) // SetSchedule has checked them
 			if current, defaults := catalog.Current(t, s.namespace, s.workflow, o.GetVersion()); current != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// One rule decides what is withdrawn: the values of work that will run again, or that a retry has
-// discarded. The exported functions of this file require that the job and its top-level job are
-// counted in their queues' usage.
+// One rule decides what is withdrawn: the values of work that will run again, has failed for good,
+// or that a retry has discarded. The exported functions of this file require that the job and its
+// top-level job are counted in their queues' usage.
 
 // AttemptStarts withdraws the values that a task's new attempt will produce again. Waiting for its
 // first append would not do, because it may append nothing.
@@ -31,6 +31,14 @@ func AttemptStarts(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	for _, s := range targetsOf(t, lineageOf(t, j)) {
 		s.withdraw(s.path+path, resume)
 		s.announce()
+	}
+}
+
+// Failed withdraws the values of a task, or of a function's next step, that has failed for good. Its
+// job may go on with a fallback, whose text would otherwise follow the broken one.
+func Failed(t *txn.Tx, j *job.Job, ref record.TaskRef) {
+	if t.Since(meta.VersionFailedStreams) {
+		AttemptStarts(t, j, ref)
 	}
 }
 

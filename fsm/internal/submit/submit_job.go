@@ -106,6 +106,7 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 		j.Steps[i].SetState(j.Ref(uint32(i)), record.TaskBlocked)
 		j.Steps[i].Waiting = uint32(len(graph.Dependencies(dag.StepID(i))))
 		j.Steps[i].V12Rules = t.GetsV12Rules(j, uint32(i)) && !copiesOlderJournal(t, j, uint32(i))
+		j.Steps[i].LacksDefaults = lacksDefaults(t, j, uint32(i))
 		j.Touch(uint32(i))
 	}
 	t.CountKinds(j, 1)
@@ -165,6 +166,7 @@ func SubmitDerived(t *txn.Tx, origin *job.Job, id record.JobID, graph, input []b
 	}
 	if t.Since(meta.VersionInheritSchedule) {
 		o.Schedule, o.TickMs = origin.Opts.GetSchedule(), origin.Opts.GetTickMs()
+		o.TickZone = origin.Opts.GetTickZone()
 	}
 	if t.Since(meta.VersionFunctions) && o.CallScope == nil { // a call may have a narrower one
 		o.CallScope = origin.Opts.GetCallScope()

@@ -2,7 +2,10 @@ package submit
 
 import (
 	"bytes"
+	"slices"
 	"strings"
+
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -72,4 +75,46 @@ func withJobTimeout(r *txn.ResolvedDefaults, raw []byte, opts *fsmpb.JobOptions)
 	opts, err := job.ParseOptions(raw)
 	record.Must(err)
 	return raw, opts
+}
+
+// lacksDefaults returns job.Step.LacksDefaults for a new job.
+func lacksDefaults(t *txn.Tx, j *job.Job, step uint32) bool {
+	sp := &j.Plan.Steps[step]
+	if !t.Since(meta.VersionLateDefaults) || sp.Step.Waits() {
+		return false
+	}
+	k := t.Env.Names.Kinds[sp.Kind]
+	return k.SessionCount() == 0 && k.Defaults == nil && k.Scoped == nil
+}
+
+// ApplyLateDefaults is called before a task of a step is leased. If the job is older than the task's
+// first worker, the step gets its defaults now: an at-most-once task would otherwise run twice. It
+// stays in its queue, and a function's first write declares it (package journal).
+func ApplyLateDefaults(t *txn.Tx, j *job.Job, step uint32) {
+	if !j.Steps[step].LacksDefaults {
+		return
+	}
+	j.Steps[step].LacksDefaults = false
+	j.Touch(step)
+	g := j.Plan.Graph
+	r := resolveDefaults(t, j.Namespace, j.Graph, g, j.Opts)
+	if r == nil || r.Graph == nil {
+		return
+	}
+	old := &g.Steps[step].Options
+	o := r.Graph.Steps[step].Options
+	o.Queue = old.Queue
+	o.Priority = old.Priority
+	o.QueueWaitMS = old.QueueWaitMS
+	o.PartitionBy = old.PartitionBy
+	o.PartitionAs = old.PartitionAs
+	o.Durable = old.Durable
+	changed := &dag.Graph{Name: g.Name, Steps: slices.Clone(g.Steps), Output: g.Output, Again: g.Again}
+	changed.Steps[step].Options = o
+	encoded := dag.Encode(changed)
+	t.Spend(len(encoded) / txn.PickBytesPerCost)
+	if _, err := t.Graph(job.GraphHashOf(encoded), encoded); err == nil { // as in newResolvedDefaults
+		t.ReplaceGraph(j, encoded)
+		j.NoPrefetch = j.Plan.HasCrashLimitOne
+	}
 }

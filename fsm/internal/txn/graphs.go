@@ -222,3 +222,14 @@ func (t *Tx) flushRefs() {
 		}
 	}
 }
+
+// ReplaceGraph gives a job a valid graph that differs from its own only in options.
+func (t *Tx) ReplaceGraph(j *job.Job, encoded []byte) {
+	hash := job.GraphHashOf(encoded)
+	t.SpendSteps(j)
+	t.Refer(hash, encoded)
+	t.Unrefer(j.Graph)
+	j.Graph = hash
+	j.Plan = t.Env.PlanOf(t, hash, j.Namespace)
+	j.Dirty = true
+}

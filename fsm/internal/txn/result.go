@@ -112,7 +112,8 @@ type Grant struct {
 	Saved       bool              // an earlier attempt has saved a checkpoint
 	Headers     map[string]string // of the job; read only
 	Schedule    string
-	TickMS      int64 // the time of the scheduled run, unix ms
+	TickMS      int64  // the time of the scheduled run, unix ms
+	TickZone    string // see fsmpb.JobOptions
 	// Open means that the cluster evaluates conditions on the result, so the worker must not apply
 	// a codec to it.
 	Open bool

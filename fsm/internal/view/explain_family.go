@@ -141,6 +141,8 @@ func (x *explainer) whyKept() string {
 		return ""
 	case kept == manage.KeptForParent:
 		return "; it is kept while its parent may still collect its result"
+	case kept == manage.KeptForEffect:
+		return "; it is kept for its tasks that were not compensated: look up their keys, and then retry or purge it"
 	case len(x.j.Opts.UndoOf) > 0:
 		return "; this compensation is kept until you resume it (start with " + dryRetry(x.j.ID) +
 			") or purge it, which leaves the effects in place"

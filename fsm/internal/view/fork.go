@@ -88,6 +88,7 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 	v.checkFork(f, id, p, input, cut)
 	if v.State.Version >= meta.VersionInheritSchedule {
 		f.Options.Schedule, f.Options.TickMs, f.Options.NoDefaults = o.GetSchedule(), o.GetTickMs(), o.GetNoDefaults()
+		f.Options.TickZone = o.GetTickZone()
 	}
 	for i := range f.Plan {
 		if _, given := results[f.Plan[i].Name]; given {

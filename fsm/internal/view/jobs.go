@@ -26,6 +26,7 @@ type JobView struct {
 	Error        *TaskError // in FAILURE: the error that ended it
 	Schedule     string     // the schedule that created it, if any
 	TickMS       int64      // the time of that scheduled run, in Unix ms
+	TickZone     string     // see fsmpb.JobOptions
 	Steps        []StepView
 	Unique       *batches.UniqueView // its unique key; nil if none
 	Batch        record.BatchID      // zero if none
@@ -174,6 +175,7 @@ func (v View) job(j *job.Job) *JobView {
 	}
 	if len(j.Opts.ScheduleId) > 0 { // derived jobs carry the name and the time only for their tasks
 		view.Schedule, view.TickMS = j.Opts.Schedule, j.Opts.TickMs
+		view.TickZone = j.Opts.TickZone
 	}
 	view.Unique = batches.Of(v.View).Unique(j, g.Name)
 	copy(view.Batch[:], j.Opts.Batch)

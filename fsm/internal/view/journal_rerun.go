@@ -69,6 +69,9 @@ func (v View) findEntries(ref record.TaskRef, h *job.Journal, text string) (numb
 
 // startOf returns the first entry of the operation to which entry n belongs.
 func (v View) startOf(ref record.TaskRef, h *job.Journal, n uint64) uint64 {
+	if v.acceptsInputs(h, n) {
+		return n
+	}
 	if n <= h.Count && job.ReadEntry(v.Disk, ref, n).Kind == job.EntryReply {
 		n--
 	}
@@ -80,9 +83,16 @@ func (v View) startOf(ref record.TaskRef, h *job.Journal, n uint64) uint64 {
 	return max(n, min(h.Run, 1)+1) // the input stays
 }
 
+func (v View) acceptsInputs(h *job.Journal, from uint64) bool {
+	return h.HeldBefore(from) && v.State.Version >= meta.VersionAcceptInputs
+}
+
 func (v View) describeCut(ref record.TaskRef, cut *fsmpb.JournalCut) string {
 	h := job.ReadJournal(v.Disk, ref)
 	count := h.Count
+	if v.acceptsInputs(h, cut.Entry) {
+		return "it keeps its entries, and replays accept the inputs that they were recorded with"
+	}
 	if begun := h.BegunStep(); cut.Entry > count && begun != nil {
 		return "it forgets that step " + job.EntryLabel(begun.Name, begun.Occurrence) + " has begun"
 	}

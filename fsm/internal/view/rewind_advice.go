@@ -56,6 +56,11 @@ func (x *explainer) rewindAdvice() string {
 	if noRewindHelps || x.v.State.Version < meta.VersionRewind {
 		return ""
 	}
+	if strings.Contains(hold.Reason, wording.OtherInput) && x.v.acceptsInputs(h, h.Count+1) {
+		return fmt.Sprintf(". If the change is intended, keep the old value for older jobs with durable.Changed. If "+
+			"each recorded call still stands for the same work, you can instead accept their inputs with "+
+			"`fanfold job retry %s --from %s:%d`", x.j.ID, x.sp.Step.Name, h.Count+1)
+	}
 	if harm := x.v.rewindHarm(x.j, x.step, hold.Entry); harm != "" {
 		return ". A rewind is not advised: it " + harm + ". Deploy compatible code. " + x.cancelAdvice(h) +
 			". " + rewindAnyway(x.j, hold.Entry)

@@ -19,6 +19,9 @@ func (w *effectsWalk) rewind(j *job.Job, from *fsmpb.JournalCut) {
 		step, _ := j.Plan.Graph.Lookup(from.Step)
 		plan = &manage.Rewind{Cuts: []manage.Cut{{Job: j, Step: uint32(step), Keep: from.Entry - 1}}, Root: j}
 	}
+	if plan.Cuts[0].Accepts {
+		return
+	}
 	for _, cut := range plan.Cuts {
 		w.cuts[cut.Job.Ref(cut.Step)] = cut.Keep
 	}

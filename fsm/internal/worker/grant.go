@@ -11,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/stream"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
@@ -31,12 +32,16 @@ func (t Granter) AtGrantLimit() bool {
 }
 
 func (t Granter) Grant(from *dispatch.Lane, head headcache.Item, g *dispatch.SlotGroup) {
-	grantTask(t.Tx, t.EnterGrant(from, head), from, head, g)
+	j := t.EnterGrant(from, head)
+	submit.ApplyLateDefaults(t.Tx, j, head.Ref.Step)
+	grantTask(t.Tx, j, from, head, g)
 	t.LeaveGrant()
 }
 
 func (t Granter) GrantSome(q *dispatch.Queue, from *dispatch.Lane, head headcache.Item, g *dispatch.SlotGroup) {
-	if j := t.EnterGrant(from, head); !grantRange(t.Tx, q, j, head, g) {
+	j := t.EnterGrant(from, head)
+	submit.ApplyLateDefaults(t.Tx, j, head.Ref.Step)
+	if !grantRange(t.Tx, q, j, head, g) {
 		grantTask(t.Tx, j, from, head, g)
 	}
 	t.LeaveGrant()

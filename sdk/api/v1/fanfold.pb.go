@@ -818,6 +818,7 @@ type JobStatus struct {
 	CancelReason string                 `protobuf:"bytes,10,opt,name=cancel_reason,json=cancelReason,proto3" json:"cancel_reason,omitempty"`
 	Schedule     string                 `protobuf:"bytes,30,opt,name=schedule,proto3" json:"schedule,omitempty"`                                                                         // the schedule that created the job
 	TickMs       int64                  `protobuf:"varint,31,opt,name=tick_ms,json=tickMs,proto3" json:"tick_ms,omitempty"`                                                              // the scheduled time of that run
+	TickZone     string                 `protobuf:"bytes,58,opt,name=tick_zone,json=tickZone,proto3" json:"tick_zone,omitempty"`                                                         // its offset and zone, as in +01:00[Europe/Berlin]; from cluster version 12
 	Headers      map[string]string      `protobuf:"bytes,50,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // as submitted
 	// The start time, while the job waits for it. Its state is RUNNING then; the command line and the
 	// dashboard show SCHEDULED.
@@ -981,6 +982,13 @@ func (x *JobStatus) GetTickMs() int64 {
 		return x.TickMs
 	}
 	return 0
+}
+
+func (x *JobStatus) GetTickZone() string {
+	if x != nil {
+		return x.TickZone
+	}
+	return ""
 }
 
 func (x *JobStatus) GetHeaders() map[string]string {
@@ -4347,9 +4355,10 @@ type Assignment struct {
 	Headers   map[string]string      `protobuf:"bytes,51,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // the job's headers
 	// the handler must send Progress at least this often; 0: no heartbeat timeout
 	HeartbeatMs int64  `protobuf:"varint,35,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
-	Schedule    string `protobuf:"bytes,30,opt,name=schedule,proto3" json:"schedule,omitempty"`            // the schedule that created the job
-	TickMs      int64  `protobuf:"varint,31,opt,name=tick_ms,json=tickMs,proto3" json:"tick_ms,omitempty"` // the scheduled time of that run
-	Open        bool   `protobuf:"varint,53,opt,name=open,proto3" json:"open,omitempty"`                   // the cluster reads the result, so it must not be encoded
+	Schedule    string `protobuf:"bytes,30,opt,name=schedule,proto3" json:"schedule,omitempty"`                 // the schedule that created the job
+	TickMs      int64  `protobuf:"varint,31,opt,name=tick_ms,json=tickMs,proto3" json:"tick_ms,omitempty"`      // the scheduled time of that run
+	TickZone    string `protobuf:"bytes,58,opt,name=tick_zone,json=tickZone,proto3" json:"tick_zone,omitempty"` // its offset and zone, as in +01:00[Europe/Berlin]; from cluster version 12
+	Open        bool   `protobuf:"varint,53,opt,name=open,proto3" json:"open,omitempty"`                        // the cluster reads the result, so it must not be encoded
 	// How many times the task has started clean, for example after compensation. It is part of the
 	// idempotency key.
 	Undone uint32 `protobuf:"varint,54,opt,name=undone,proto3" json:"undone,omitempty"`
@@ -4527,6 +4536,13 @@ func (x *Assignment) GetTickMs() int64 {
 		return x.TickMs
 	}
 	return 0
+}
+
+func (x *Assignment) GetTickZone() string {
+	if x != nil {
+		return x.TickZone
+	}
+	return ""
 }
 
 func (x *Assignment) GetOpen() bool {
@@ -5656,7 +5672,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0eGetJobResponse\x12'\n" +
 	"\x03job\x18\x01 \x01(\v2\x15.fanfold.v1.JobStatusR\x03job\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12-\n" +
-	"\x06result\x18\x03 \x01(\v2\x15.fanfold.v1.JobResultR\x06result\"\xb6\v\n" +
+	"\x06result\x18\x03 \x01(\v2\x15.fanfold.v1.JobResultR\x06result\"\xd3\v\n" +
 	"\tJobStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x1a\n" +
@@ -5674,7 +5690,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\rcancel_reason\x18\n" +
 	" \x01(\tR\fcancelReason\x12\x1a\n" +
 	"\bschedule\x18\x1e \x01(\tR\bschedule\x12\x17\n" +
-	"\atick_ms\x18\x1f \x01(\x03R\x06tickMs\x12<\n" +
+	"\atick_ms\x18\x1f \x01(\x03R\x06tickMs\x12\x1b\n" +
+	"\ttick_zone\x18: \x01(\tR\btickZone\x12<\n" +
 	"\aheaders\x182 \x03(\v2\".fanfold.v1.JobStatus.HeadersEntryR\aheaders\x12\x1b\n" +
 	"\tstarts_ms\x18< \x01(\x03R\bstartsMs\x12*\n" +
 	"\x04undo\x18F \x01(\v2\x16.fanfold.v1.UndoStatusR\x04undo\x12\x17\n" +
@@ -5980,7 +5997,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\rmarks_overlap\x18\x15 \x01(\bR\fmarksOverlap\x12\x1a\n" +
 	"\bjournals\x18\x16 \x01(\bR\bjournals\x12+\n" +
 	"\x11unstarted_reports\x18\x17 \x01(\bR\x10unstartedReports\x12\x1c\n" +
-	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\x83\a\n" +
+	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\xa0\a\n" +
 	"\n" +
 	"Assignment\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
@@ -6001,7 +6018,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\aheaders\x183 \x03(\v2#.fanfold.v1.Assignment.HeadersEntryR\aheaders\x12!\n" +
 	"\fheartbeat_ms\x18# \x01(\x03R\vheartbeatMs\x12\x1a\n" +
 	"\bschedule\x18\x1e \x01(\tR\bschedule\x12\x17\n" +
-	"\atick_ms\x18\x1f \x01(\x03R\x06tickMs\x12\x12\n" +
+	"\atick_ms\x18\x1f \x01(\x03R\x06tickMs\x12\x1b\n" +
+	"\ttick_zone\x18: \x01(\tR\btickZone\x12\x12\n" +
 	"\x04open\x185 \x01(\bR\x04open\x12\x16\n" +
 	"\x06undone\x186 \x01(\rR\x06undone\x12/\n" +
 	"\aoutcome\x187 \x01(\v2\x15.fanfold.v1.JobResultR\aoutcome\x12\x1f\n" +

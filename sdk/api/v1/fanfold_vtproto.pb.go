@@ -1830,6 +1830,15 @@ func (m *Assignment) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 			dAtA[i] = 0xd2
 		}
 	}
+	if len(m.TickZone) > 0 {
+		i -= len(m.TickZone)
+		copy(dAtA[i:], m.TickZone)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.TickZone)))
+		i--
+		dAtA[i] = 0x3
+		i--
+		dAtA[i] = 0xd2
+	}
 	if m.V12Rules {
 		i--
 		if m.V12Rules {
@@ -3365,6 +3374,10 @@ func (m *Assignment) SizeVT() (n int) {
 	}
 	if m.V12Rules {
 		n += 3
+	}
+	l = len(m.TickZone)
+	if l > 0 {
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if len(m.Items) > 0 {
 		for _, b := range m.Items {
@@ -8853,6 +8866,38 @@ func (m *Assignment) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				}
 			}
 			m.V12Rules = bool(v != 0)
+		case 58:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field TickZone", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.TickZone = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		case 90:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Items", wireType)
@@ -11047,6 +11092,9 @@ func (m *Assignment) ValidUTF8() bool {
 		return false
 	}
 	if !m.GetJournal().ValidUTF8() {
+		return false
+	}
+	if !utf8.ValidString(m.GetTickZone()) {
 		return false
 	}
 	return true

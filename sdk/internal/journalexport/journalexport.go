@@ -42,7 +42,7 @@ func Read(ctx context.Context, c *sdk.Client, job *apiv1.JobStatus, i int) (j *J
 	}
 	task := &apiv1.Assignment{
 		Job: job.Id, Task: &apiv1.Task{Job: id[:], Step: uint32(i)}, Step: r.step, Kind: job.Steps[i].Task, Workflow: job.Workflow,
-		Headers: job.Headers, Schedule: job.Schedule, TickMs: job.TickMs, Attempt: 1,
+		Headers: job.Headers, Schedule: job.Schedule, TickMs: job.TickMs, TickZone: job.TickZone, Attempt: 1,
 	}
 	for range maxTries {
 		if err = r.entries(ctx, task); !errors.Is(err, ErrChanged) {

@@ -72,12 +72,24 @@ func (x *Execution) settleCalls(fails bool) {
 	}
 	succeeded := x.succeededAmong(canceled)
 	if !fails {
+		x.dismissFailures()
 		x.compensate(succeeded)
 	}
 	for _, e := range succeeded {
 		if e.call.canceled {
 			x.warnOfCanceled(e)
 		}
+	}
+}
+
+// dismissFailures tells the cluster that a successful run has handled the failures that no entry has
+// followed, which takes their jobs off the dead-letter queue.
+func (x *Execution) dismissFailures() {
+	if x.v12Rules && len(x.seen) > 0 {
+		x.flush()
+		x.cancels = x.seen[:min(len(x.seen), maxRunningCalls)]
+		x.seen = nil
+		x.flush()
 	}
 }
 

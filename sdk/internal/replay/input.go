@@ -1,8 +1,16 @@
 package replay
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
+	"slices"
+	"strconv"
+
+	"github.com/fanfold/fanfold/dag/wording"
+	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
 )
 
 // Input is the input of a call or compensation.
@@ -26,9 +34,9 @@ func (x *Execution) checkInput(e *Entry, in *Input) {
 	recorded := x.recordedInput(e)
 	if !x.hasSum(e, recorded) { // the child job is gone, or its input was replaced
 		if x.dry != nil {
-			x.mismatch(e.kind, e, "it was recorded with another input")
+			x.mismatch(e.kind, e, wording.OtherInput)
 		}
-		x.mismatch(e.kind, e, "it was recorded with another input, which is no longer available")
+		x.mismatch(e.kind, e, wording.OtherInput+", which is no longer available")
 	}
 	if e.kind == kindCompensation || !e.finished { // a task has yet to read it
 		x.CheckFields("input of "+e.name, recorded, in.Type)
@@ -52,8 +60,16 @@ func (x *Execution) compareInput(e *Entry, recorded []byte, in *Input) {
 	shape, _ := parse(recorded)
 	then, _ := parse(converted)
 	now, _ := parse(in.Doc)
-	if err != nil || !agree(shape, then, now) {
-		x.mismatch(e.kind, e, "it was recorded with another input")
+	if err != nil {
+		x.mismatch(e.kind, e, wording.OtherInput)
+	}
+	switch d := firstDifference("", shape, then, now); {
+	case d == nil:
+	case x.host().HasCodec(): // the cluster stores the reason as it is
+		x.mismatch(e.kind, e, wording.OtherInput)
+	default:
+		x.mismatch(e.kind, e, "%s: %s was %s, and is now %s",
+			wording.OtherInput, cmp.Or(d.pointer, "it"), excerpt(d.then), excerpt(d.now))
 	}
 }
 
@@ -83,29 +99,46 @@ func (x *Execution) recordedInput(e *Entry) []byte {
 	return doc
 }
 
-// agree compares two decoded documents, but only in the members of objects that shape has too.
-func agree(shape, a, b any) bool {
+// difference is a place at which two documents differ.
+type difference struct {
+	pointer   string
+	then, now any
+}
+
+// firstDifference compares two decoded documents at a JSON pointer, but only in the members of objects
+// that shape has too. It returns nil if they agree.
+func firstDifference(pointer string, shape, then, now any) *difference {
 	switch shape := shape.(type) {
 	case map[string]any:
-		left, isObject := a.(map[string]any)
-		if right, ok := b.(map[string]any); ok && isObject {
-			for name, member := range shape {
-				if !agree(member, left[name], right[name]) {
-					return false
+		left, isObject := then.(map[string]any)
+		if right, ok := now.(map[string]any); ok && isObject {
+			for _, name := range slices.Sorted(maps.Keys(shape)) {
+				if d := firstDifference(pointer+"/"+name, shape[name], left[name], right[name]); d != nil {
+					return d
 				}
 			}
-			return true
+			return nil
 		}
 	case []any:
-		left, _ := a.([]any)
-		if right, _ := b.([]any); len(shape) > 0 && len(left) == len(shape) && len(right) == len(shape) {
+		left, _ := then.([]any)
+		if right, _ := now.([]any); len(shape) > 0 && len(left) == len(shape) && len(right) == len(shape) {
 			for i, item := range shape {
-				if !agree(item, left[i], right[i]) {
-					return false
+				if d := firstDifference(pointer+"/"+strconv.Itoa(i), item, left[i], right[i]); d != nil {
+					return d
 				}
 			}
-			return true
+			return nil
 		}
 	}
-	return reflect.DeepEqual(a, b) || (dropZeros(a) && dropZeros(b))
+	if reflect.DeepEqual(then, now) || (dropZeros(then) && dropZeros(now)) {
+		return nil
+	}
+	return &difference{pointer, then, now}
+}
+
+// excerpt returns the start of a decoded value, for a message.
+func excerpt(v any) string {
+	const maxBytes = 100
+	doc, _ := json.Marshal(v) // it came from JSON
+	return sdkerr.Clip(string(doc), maxBytes)
 }

@@ -36,6 +36,8 @@ type Host interface {
 	Publish(view string, doc []byte, onlyIfUnset bool)
 	// Store applies the codec to a document, and uploads it if it is large.
 	Store(doc []byte) (*apiv1.Value, error)
+	// HasCodec reports whether values must be hidden from the cluster.
+	HasCodec() bool
 	// Unseal reverses the codec.
 	Unseal(doc []byte) ([]byte, error)
 	// Describe converts an error of the application, and Panicked a recovered value.

@@ -45,7 +45,7 @@ func (w *world) must(err error) {
 // say appends values to the top-level job.
 func (w *world) say(ctx context.Context, values ...string) {
 	for _, v := range values {
-		if err := text.AppendTopLevel(ctx, v); err != nil {
+		if err := text.Append(ctx, v); err != nil {
 			w.Errorf("append %q: %v", v, err)
 		}
 	}

@@ -36,13 +36,6 @@ func (w *Writer) HasValuesOf(subStep string) bool {
 	return w.step.origins[origin{subStep: subStep}]
 }
 
-// HasValues reports whether values of the running step have been stored in this attempt.
-func (w *Writer) HasValues() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.step.buffering
-}
-
 // NoteReplacement reports the step's first value that has U+FFFD, which JSON puts in the place of
 // invalid UTF-8.
 func (w *Writer) NoteReplacement(value []byte) (first bool) {

@@ -25,11 +25,10 @@ const (
 
 // Key has what the values of a batch have in common. See apiv1.StreamBatch.
 type Key struct {
-	Name     string
-	TopLevel bool
-	Saves    uint64
-	SubStep  string
-	Owner    uint64
+	Name    string
+	Saves   uint64
+	SubStep string
+	Owner   uint64
 }
 
 // Batch holds consecutive values of one stream.

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"google.golang.org/protobuf/proto"
@@ -79,7 +78,7 @@ func (a *Attempt) sendValues(r streams.Request) error {
 			return err
 		}
 		q.Batches = append(q.Batches, &apiv1.StreamBatch{
-			Name: b.Name, Values: values, TopLevel: b.TopLevel, Saves: b.Saves, SubStep: b.SubStep, Owner: b.Owner,
+			Name: b.Name, Values: values, TopLevel: true, Saves: b.Saves, SubStep: b.SubStep, Owner: b.Owner,
 		})
 	}
 	err := s.client.CallForTask(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
@@ -144,20 +143,7 @@ func (a *Attempt) EndOutput(err error) error {
 	defer w.Reset() // a function may handle the failure, and run further steps
 	if err != nil {
 		_ = w.Flush(a.ctx) // the step's own error says more
-		if w.HasValues() {
-			a.warnOfPartialOutput(err)
-		}
 		return err
 	}
 	return a.flushStreams(context.WithoutCancel(a.ctx))
-}
-
-// warnOfPartialOutput is silent if the step is certain to run again. Otherwise only the cluster
-// knows.
-func (a *Attempt) warnOfPartialOutput(err error) {
-	if errors.Is(context.Cause(a.ctx), sdkerr.ErrDraining) || a.Worker().describe(err).Snooze {
-		return
-	}
-	a.WarnOfMistake("the stream values of this unsuccessful attempt stay until its step runs again: " +
-		"if the job continues without it, readers must tell them apart by their source")
 }

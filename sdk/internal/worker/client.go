@@ -35,6 +35,8 @@ type Client interface {
 	Call(ctx context.Context, call Call) error
 	CallForTask(ctx context.Context, call Call) error
 	KnownJobs(ctx context.Context, q *apiv1.KnownJobsRequest) (*apiv1.KnownJobsResponse, error)
+	// HasCodec reports whether Seal hides a document.
+	HasCodec() bool
 	// HasView reports whether a job has published a view, or that the token may not ask.
 	HasView(ctx context.Context, job, view string) (has, denied bool)
 

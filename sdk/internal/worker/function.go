@@ -124,6 +124,8 @@ func (a *Attempt) Strict() bool {
 	return a.Task().Strict && (a.msg.V12Rules || !a.msg.Journal.GetLenient())
 }
 
+func (f *functionAttempt) HasCodec() bool { return f.session.client.HasCodec() }
+
 func (f *functionAttempt) ClusterVersion() uint32 { return f.session.clusterVersion.Load() }
 
 func (f *functionAttempt) Warn(text string, deviation bool) {

@@ -99,6 +99,7 @@ func (b *itemBatch) attempt(i int) *Attempt {
 	o.msg.Headers = m.Headers
 	o.msg.Schedule = m.Schedule
 	o.msg.TickMs = m.TickMs
+	o.msg.TickZone = m.TickZone
 	o.msg.Open = m.Open
 	o.msg.Undone = m.Undone
 	o.msg.V12Rules = m.V12Rules

@@ -15,7 +15,7 @@ func JobStatus(j *fsm.JobView) *apiv1.JobStatus {
 	out := &apiv1.JobStatus{
 		Id: j.ID.String(), Namespace: j.Namespace, Workflow: j.Workflow, State: j.State.String(), Key: j.Key,
 		CreatedMs: j.CreatedMS, FinishedMs: j.FinishedMS, Error: taskError(j.Error), CancelReason: wording.Reason(j.CancelReason),
-		Schedule: j.Schedule, TickMs: j.TickMS, Headers: j.Headers, StartsMs: j.StartsMS,
+		Schedule: j.Schedule, TickMs: j.TickMS, TickZone: j.TickZone, Headers: j.Headers, StartsMs: j.StartsMS,
 	}
 	out.Unique = uniqueStatus(j.Unique)
 	if !j.Batch.IsZero() {

@@ -168,6 +168,7 @@ func (a *AssignmentBuffer) Fill(g *fsm.Grant, input []byte, large bool) *apiv1.A
 	m.Saved = g.Saved
 	m.Journal = journalExcerpt(g.Journal)
 	m.MayOverlap, m.AtMostOnce = g.MayOverlap, g.AtMostOnce
+	m.TickZone = g.TickZone
 	m.V12Rules = g.V12Rules
 	m.Headers = g.Headers
 	m.Items = g.Items
