@@ -36,7 +36,7 @@ func atTill(t *testing.T, test func(s *till)) {
 			w.note(ctx, fmt.Sprint("refund:", u.In))
 			return 0, nil
 		})
-		s.charge = sdk.WithUndo(s.plain, refund).With(sdk.UndoUncertain())
+		s.charge = sdk.WithUndo(s.plain, refund)
 		test(s)
 	})
 }
@@ -183,26 +183,6 @@ func TestCancel_CompensatesMoreCallsThanOneWriteTakes(t *testing.T) {
 	})
 }
 
-func TestCancel_WarnsOfAnEffectThatStays(t *testing.T) {
-	for want, body := range map[string]func(context.Context, *till){
-		"has no compensation": func(ctx context.Context, s *till) { lateCancel(ctx, s.plain) },
-		"ends without the outcome of a call": func(ctx context.Context, s *till) {
-			durable.First(ctx, durable.Start(ctx, s.charge, 2), durable.After(ctx, time.Second))
-			durable.Sleep(ctx, time.Minute)
-		},
-	} {
-		atTill(t, func(s *till) {
-			job := s.run(func(ctx context.Context, _ int) (int, error) {
-				body(ctx, s)
-				return 7, nil
-			})
-			wantResult(s.world, job, 7)
-			s.wantEffects("charge:2")
-			s.wantMention("the job's log", s.log(job.ID()), want, "call=charge")
-		})
-	}
-}
-
 func TestCancel_AStuckCompensationIsReported(t *testing.T) {
 	atTill(t, func(s *till) {
 		s.frozen.Store(true)
@@ -272,16 +252,61 @@ func TestCancel_ARewindRunsTheCompensatedCallAgain(t *testing.T) {
 	})
 }
 
-func TestCall_TellsThatItsCompensationIsStuck(t *testing.T) {
+func TestCancel_WarnsOfAnEffectThatStays(t *testing.T) {
 	atTill(t, func(s *till) {
-		f := durable.Define("order", func(ctx context.Context, _ int) (string, error) {
-			_, err := durable.Call(ctx, s.charge, 5, sdk.JobTimeout(time.Second))
-			failure, _ := errors.AsType[*sdk.JobError](err)
-			return failure.Type + " " + failure.Undo, nil
+		job := s.run(func(ctx context.Context, _ int) (int, error) {
+			lateCancel(ctx, s.plain)
+			return 7, nil
 		})
-		s.serve(f, s.charge)
-		wantResult(s.world, submit(s.world, f, 0), "fanfold.Timeout ")
-		s.frozen.Store(true)
-		wantResult(s.world, submit(s.world, f, 0), "fanfold.Timeout STUCK")
+		wantResult(s.world, job, 7)
+		s.wantEffects("charge:2")
+		s.wantMention("the job's log", s.log(job.ID()), "has no compensation", "call=charge")
 	})
+}
+
+func TestFirst_LoserIsCompensatedWhenTheRunEndsUnlessItIsTaken(t *testing.T) {
+	for takes, want := range map[bool]string{false: "charge:2 later refund:2", true: "charge:2 later"} {
+		atTill(t, func(s *till) {
+			job := s.run(func(ctx context.Context, _ int) (int, error) {
+				call := durable.Start(ctx, s.charge, 2)
+				durable.First(ctx, call, durable.After(ctx, time.Second))
+				durable.Sleep(ctx, time.Hour)
+				s.step(ctx, "later")
+				if takes {
+					_, _ = call.Get(ctx)
+				}
+				return 7, nil
+			})
+			wantResult(s.world, job, 7)
+			s.wantEffects(want)
+		})
+	}
+}
+
+func TestCall_WaitsWhileItsCompensationIsStuck(t *testing.T) {
+	for want, release := range map[string]func(s *till, compensation string) error{
+		"fanfold.Timeout ":      func(s *till, id string) error { return s.Client().Retry(s.ctx, id) },
+		"fanfold.Timeout STUCK": func(s *till, id string) error { return s.Client().Purge(s.ctx, id) },
+	} {
+		atTill(t, func(s *till) {
+			f := durable.Define("order", func(ctx context.Context, _ int) (string, error) {
+				_, err := durable.Call(ctx, s.charge, 5, sdk.JobTimeout(time.Second))
+				failure, _ := errors.AsType[*sdk.JobError](err)
+				return failure.Type + " " + failure.Undo, nil
+			})
+			s.serve(f, s.charge)
+			s.frozen.Store(true)
+			job := submit(s.world, f, 0)
+			time.Sleep(time.Hour)
+			call := s.journal(job.ID()).Entries[0]
+			if call.State != "RUNNING" {
+				t.Fatalf("the call is %s although its charge remains", call.State)
+			}
+			status, err := s.Client().Status(s.ctx, call.Job)
+			s.must(err)
+			s.frozen.Store(false)
+			s.must(release(s, status.Undo.Id))
+			wantResult(s.world, job, want)
+		})
+	}
 }

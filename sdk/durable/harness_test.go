@@ -23,7 +23,7 @@ var (
 
 	proceed = sdk.NewSignal[int]("proceed")
 	double  = sdk.NewTask("double", func(_ context.Context, n int) (int, error) { return 2 * n, nil })
-	decline = sdk.NewTask("decline", func(context.Context, int) (int, error) { return 0, sdk.Permanent(errDeclined) })
+	decline = sdk.NewTask("decline", func(context.Context, int) (int, error) { return 0, sdk.NoEffect(errDeclined) })
 	// nap returns its input after that many minutes.
 	nap = durable.Lenient("nap", func(ctx context.Context, minutes int) (int, error) {
 		durable.Sleep(ctx, time.Duration(minutes)*time.Minute)

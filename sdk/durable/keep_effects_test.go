@@ -2,10 +2,6 @@ package durable_test
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -93,44 +89,5 @@ func TestKeepEffects_ARetryThatFailsCompensatesThem(t *testing.T) {
 		w.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"front": 1}}, caller, order)
 		wantFailure(w, job)
 		w.wantEffects("charge:1 ship:1 tidy:1 -ship:1 -charge:1")
-	})
-}
-
-func TestRejection_ThatMentionsALostResponseIsCompensated(t *testing.T) {
-	inWorld(t, func(w *world) {
-		charge := sdk.NewTask("charge", func(_ context.Context, message string) (string, error) {
-			return "", sdk.Permanent(errors.New(message))
-		})
-		pair := sdk.WithUndo(charge, w.reversal("charge"))
-		saga := func(name string, task *sdk.Task[string, string]) *sdk.Workflow[string, string] {
-			return sdk.NewWorkflow(name, func(in sdk.Ref[string]) sdk.Ref[string] { return sdk.Then(in, task) })
-		}
-		safe, older := saga("safe", pair.With(sdk.UndoUncertain())), saga("older", pair)
-		w.serve(safe, older)
-		for message, lost := range map[string]bool{
-			"bank: context deadline exceeded": true, "read tcp: connection reset by peer": true,
-			"bank: status 502": true, "HTTP 504 Gateway Time-out": true,
-			"ReadTimeout(host)": true, "unexpected EOF": true, "bank returned 502": true, "HTTP/1.1 504": true,
-			"card 502 was declined": false, "no account for GEOFFREY": false, "status 5021": false, "ALEOF": false,
-		} {
-			job := submit(w, safe, message)
-			wantFailure(w, job)
-			if got := slices.Contains(w.effects, "-charge:"+message); got != lost {
-				t.Errorf("%q: compensated is %v, want %v", message, got, lost)
-			}
-			if !lost {
-				w.wantWarning(job.ID(), fmt.Sprintf("was not compensated, because %q", message))
-			}
-			job = submit(w, older, message)
-			if got := wantFailure(w, job).NotCompensated; got != lost {
-				t.Errorf("%q: listed is %v, want %v", message, got, lost)
-			}
-			if err := w.repair(job.ID(), "declined"); errors.Is(err, sdk.ErrConflict) != lost {
-				t.Errorf("%q: the repair returns %v, want a conflict: %v", message, err, lost)
-			}
-		}
-		if got := strings.Count(strings.Join(w.effects, "\n"), "-charge"); got != 8 {
-			t.Errorf("got %d compensations, want 8: only UndoUncertain compensates", got)
-		}
 	})
 }

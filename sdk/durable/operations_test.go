@@ -185,7 +185,7 @@ func TestFirst_LosesNoSignalAndCancelEndsALoser(t *testing.T) {
 		w.send(job.ID(), 7)
 		w.send(job.ID(), 8)
 		wantResult(w, job, "2 [7 8] true")
-		if e := w.journal(job.ID()).Entries[1]; e.State != "CANCELED" || w.state(e.Job) != "CANCELED" {
+		if e := w.journal(job.ID()).Entries[1]; e.State != "FAILURE" || w.state(e.Job) != "CANCELED" {
 			w.Errorf("the call that the function left running is %s, and its job %s", e.State, w.state(e.Job))
 		}
 	})

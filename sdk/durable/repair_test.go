@@ -22,7 +22,7 @@ func (w *world) payOut(ctx context.Context, step, account string) error {
 
 func (w *world) payTo(ctx context.Context, account string) (string, error) {
 	if strings.HasPrefix(account, "closed") {
-		return "", sdk.Permanent(errDeclined)
+		return "", sdk.NoEffect(errDeclined)
 	}
 	w.note(ctx, account)
 	return account, nil

@@ -16,10 +16,6 @@ func passing[In any](w *world, in In) []func(context.Context) {
 	return []func(context.Context){
 		func(ctx context.Context) { _, _ = durable.Call(ctx, sdk.Declare[In, int]("send"), in) },
 		func(ctx context.Context) { durable.Start(ctx, sdk.Declare[In, int]("unserved"), in) },
-		func(ctx context.Context) {
-			compensate(ctx, "a", sdk.Declare[In, int]("send"), in)
-			w.step(ctx, "a")
-		},
 	}
 }
 
@@ -56,7 +52,7 @@ func TestReplay_ComparesTheFieldsThatBothInputsHave(t *testing.T) {
 				if c.fits {
 					wantResult(w, job, 9)
 				} else {
-					wantFailure(w, job, "recorded with another input.")
+					wantFailure(w, job, "recorded with another input")
 				}
 				w.must(worker.Stop())
 			}

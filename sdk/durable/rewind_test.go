@@ -199,7 +199,7 @@ func TestRewind_CalledFunctionResumesItsFamily(t *testing.T) {
 		up.Store(false)
 		saga := submit(w, top, true)
 		wantFailure(w, saga)
-		if err := w.Client().RetryFrom(w.ctx, childOf(saga.ID(), 1), "ship"); !errors.Is(err, sdk.ErrConflict) {
+		if err := w.Client().RetryFrom(w.ctx, childOf(saga.ID(), 2), "ship"); !errors.Is(err, sdk.ErrConflict) {
 			w.Errorf("rewinding a call that was compensated: %v", err)
 		}
 	})

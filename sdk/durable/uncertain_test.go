@@ -45,7 +45,7 @@ func inHotel(t *testing.T, test func(h *hotel)) {
 func (h *hotel) reserve(ctx context.Context, script string) (float64, error) {
 	switch h.nextWord(sdk.Key(ctx), script) {
 	case "decline":
-		return 0, sdk.Permanent(errDeclined)
+		return 0, sdk.NoEffect(errDeclined)
 	case "lose":
 		return 0, errors.New("connection reset")
 	case "snooze":
@@ -111,9 +111,12 @@ func (h *hotel) wantLeft(id string, want ...string) {
 	}
 }
 
-// withAndWithout runs a test with and without UndoUncertain. left returns its arguments only without.
+// withAndWithout runs a test with KeepUncertain and with UndoUncertain. left returns its arguments only with the first.
 func withAndWithout(t *testing.T, test func(h *hotel, left func(...string) []string)) {
-	inHotel(t, func(h *hotel) { test(h, func(scripts ...string) []string { return scripts }) })
+	inHotel(t, func(h *hotel) {
+		h.book = h.book.With(sdk.KeepUncertain())
+		test(h, func(scripts ...string) []string { return scripts })
+	})
 	inHotel(t, func(h *hotel) {
 		h.book = h.book.With(sdk.UndoUncertain())
 		test(h, func(...string) []string { return nil })
@@ -283,9 +286,9 @@ func TestUncertain_CaughtStepOfAFunctionIsListed(t *testing.T) {
 		void := sdk.NewTask("void", h.void)
 		shrug := durable.Define("shrug", func(ctx context.Context, scripts []string) (int, error) {
 			durable.CompensateWithKey(ctx, "book", void, func(key string) string { return key })
-			_, _ = durable.Step(ctx, "book", func(ctx context.Context) (float64, error) {
+			_, _ = durable.StepWith(ctx, "book", func(ctx context.Context) (float64, error) {
 				return h.reserve(ctx, scripts[0])
-			})
+			}, sdk.KeepUncertain())
 			if len(scripts) > 1 {
 				return 0, durable.Continue(ctx, scripts[1:])
 			}
@@ -298,7 +301,7 @@ func TestUncertain_CaughtStepOfAFunctionIsListed(t *testing.T) {
 	})
 }
 
-func TestUncertain_CaughtFunctionIsListed(t *testing.T) {
+func TestUncertain_CaughtFunctionIsCompensated(t *testing.T) {
 	inHotel(t, func(h *hotel) {
 		trip := durable.Define("trip", func(ctx context.Context, in string) (int, error) {
 			_, _ = durable.Call(ctx, h.book, in)
@@ -311,11 +314,8 @@ func TestUncertain_CaughtFunctionIsListed(t *testing.T) {
 		job := submit(h.world, catch, "ok")
 		_, err := job.Await(h.ctx)
 		h.must(err)
-		status, err := h.Client().Status(h.ctx, job.ID())
-		h.must(err)
-		if all := status.NotCompensated; len(all) != 1 || all[0].Step != "trip" {
-			h.Errorf("the job lists %v, want the function", all)
-		}
+		time.Sleep(time.Minute)
+		h.wantLeft(job.ID())
 	})
 }
 

@@ -225,8 +225,13 @@ func (s *script) extend(p *plan, explored map[string]bool) (schedules [][]string
 
 // tries reports whether a kind of fault is explored at a point.
 func (s *script) tries(at point, kind string) bool {
-	skipped := slices.Contains(s.skip, kind) || slices.Contains(s.skip, at.path+":"+kind)
-	return at.admits(kind) && at.suits(kind) && !skipped
+	skips := func(kind string) bool {
+		return slices.Contains(s.skip, kind) || slices.Contains(s.skip, at.path+":"+kind)
+	}
+	if kind == "lost-response" && skips("cancel") {
+		return false
+	}
+	return at.admits(kind) && at.suits(kind) && !skips(kind)
 }
 
 // Depth makes [Explore] try every sequence of up to n faults. Default 1.
@@ -240,7 +245,7 @@ func Depth(n int) Option {
 }
 
 // SkipFaults excludes faults from [Explore]: a kind such as "cancel", or one fault such as
-// "charge:retry".
+// "charge:retry". Excluding cancel also excludes lost-response, which cancels the job.
 func SkipFaults(faults ...string) Option {
 	return func(s *script) {
 		for _, f := range faults {
