@@ -314,6 +314,7 @@ func (features) JobReopened(t *txn.Tx, j *job.Job) {
 	}
 	t.AddUsage(j)
 	stream.JobReopened(t, j)
+	signals.OfferAgain(t, j)
 	schedules.JobRuns(t, j)
 	compensation.JobReopened(t, j)
 	workflow.SetJobTimeouts(t, j)

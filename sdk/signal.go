@@ -29,6 +29,9 @@ import (
 // twice, a late or doubled answer to the first is taken for that of the second. Ask people with
 // durable.Ask. For the callback of another system, such as a payment provider, declare a signal for
 // each request, as the comment of durable.Receive shows.
+//
+// A signal that does not decode into T never reaches the job. It is set aside for a worker with other
+// code, and the wait goes on.
 type Signal[T any] struct{ name string }
 
 // NewSignal declares a signal. It panics if the name is invalid.
@@ -211,7 +214,8 @@ func SignalBy(name string) SignalOption { return func(q *apiv1.SendSignalRequest
 // event can reach you twice, or if you repeat the call after an error: otherwise the job gets the
 // signal twice.
 //
-// Send returns [ErrConflict] if the job has finished or has no step left that waits for this signal.
+// Send returns [ErrConflict] if the job has finished or has no step left that waits for this signal,
+// and [ErrInvalid] if the job's workers all expect another kind of JSON.
 func (s *Signal[T]) Send(ctx context.Context, c *Client, to Recipient, v T, opts ...SignalOption) error {
 	return c.sendSignal(ctx, s.name, to, (*T)(nil), v, opts)
 }
@@ -268,7 +272,7 @@ type Link[T any] struct {
 	For     string      // the person who answers; becomes Received.By
 	Asks    string      // the question; no Codec encodes it. Default: the signal's name
 	Answers []Answer[T] // 1 to 20
-	// Within is how long the link is valid. It also expires when the job finishes. Default: a week.
+	// Within is how long the link is valid. It also closes with its wait. Default: a week.
 	Within time.Duration
 	// At is the public base URL of a node or proxy, such as https://jobs.example.org.
 	// Default: the client's first address. An embedded node without a port has none that works, so
@@ -282,13 +286,13 @@ type Answer[T any] struct {
 	Value T
 }
 
-// Link is the older form of durable.Ask, whose answer counts only for its own question. The answer
-// of this link is buffered like any signal, so a second or late yes can approve the job's next
-// question. Use it only in a graph whose question cannot change, even in a retry.
-//
 // Link creates an approval link: a URL with which one person can send the signal to a job, once,
 // without a token. Anyone who has the URL can answer. Opening it changes nothing, so it is safe to
 // send by email.
+//
+// The link closes when another link for the signal is answered, and when the job's wait for the signal
+// ends in any way. So a reminder after a timeout needs a new link. A retry that repeats the wait gets
+// the same answer again: use durable.Ask if a retry can change the question.
 //
 //	url, err := Approved.Link(ctx, client, job.ID(), sdk.Link[bool]{
 //		For:     "ann",

@@ -193,6 +193,9 @@ func failure(err error) *apiv1.Failure {
 	if limit := (*limitError)(nil); errors.As(err, &limit) {
 		limit.describe(f.Error)
 	}
+	if input, ok := errors.AsType[*inputError](err); ok {
+		f.UndecodableInput = &input.member
+	}
 	if p, ok := errors.AsType[*PanicError](err); ok {
 		f.Error.Stack = sdkerr.Clip(string(p.Stack), maxErrorStack)
 	}

@@ -57,6 +57,9 @@ func decodeError(what string, doc []byte, t reflect.Type, err error) *CodecError
 // taskDecodeError is decodeError for a running task. A worker with a Codec does not describe the
 // value, because errors are stored unencoded and member names may be confidential.
 func taskDecodeError(ctx context.Context, what string, doc []byte, t reflect.Type, err error) *CodecError {
+	if what == "input" {
+		err = newInputError(doc, t, err)
+	}
 	if a, ok := worker.Find(ctx); ok && ownerOf(a).client.cfg.Codec != nil {
 		doc = nil
 	}

@@ -4818,15 +4818,16 @@ type FailTask struct {
 	Crash         bool  `protobuf:"varint,38,opt,name=crash,proto3" json:"crash,omitempty"`     // the attempt's process died, which counts as a crash; from version 6
 	// The step of a durable function that failed; from version 6. If the task has no attempt left,
 	// the error is recorded as this entry and the function continues.
-	Step          *JournalRecord `protobuf:"bytes,52,opt,name=step,proto3" json:"step,omitempty"`
-	HeldAt        uint64         `protobuf:"varint,53,opt,name=held_at,json=heldAt,proto3" json:"held_at,omitempty"`                      // as in apiv1.Failure; from version 7
-	MaxAttempts   uint32         `protobuf:"varint,39,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`       // as in apiv1.Failure; from version 7
-	Begun         *BegunStep     `protobuf:"bytes,54,opt,name=begun,proto3" json:"begun,omitempty"`                                       // from version 8
-	UnreachableMs int64          `protobuf:"varint,40,opt,name=unreachable_ms,json=unreachableMs,proto3" json:"unreachable_ms,omitempty"` // as in apiv1.Failure; from version 11
-	NoEffect      bool           `protobuf:"varint,41,opt,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"`                // as in apiv1.Failure; from version 12
-	Returned      []uint64       `protobuf:"varint,55,rep,packed,name=returned,proto3" json:"returned,omitempty"`                         // likewise
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Step             *JournalRecord `protobuf:"bytes,52,opt,name=step,proto3" json:"step,omitempty"`
+	HeldAt           uint64         `protobuf:"varint,53,opt,name=held_at,json=heldAt,proto3" json:"held_at,omitempty"`                                    // as in apiv1.Failure; from version 7
+	MaxAttempts      uint32         `protobuf:"varint,39,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`                     // as in apiv1.Failure; from version 7
+	Begun            *BegunStep     `protobuf:"bytes,54,opt,name=begun,proto3" json:"begun,omitempty"`                                                     // from version 8
+	UnreachableMs    int64          `protobuf:"varint,40,opt,name=unreachable_ms,json=unreachableMs,proto3" json:"unreachable_ms,omitempty"`               // as in apiv1.Failure; from version 11
+	NoEffect         bool           `protobuf:"varint,41,opt,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"`                              // as in apiv1.Failure; from version 12
+	Returned         []uint64       `protobuf:"varint,55,rep,packed,name=returned,proto3" json:"returned,omitempty"`                                       // likewise
+	UndecodableInput *string        `protobuf:"bytes,60,opt,name=undecodable_input,json=undecodableInput,proto3,oneof" json:"undecodable_input,omitempty"` // as in apiv1.Failure; from version 12
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *FailTask) Reset() {
@@ -4990,6 +4991,13 @@ func (x *FailTask) GetReturned() []uint64 {
 		return x.Returned
 	}
 	return nil
+}
+
+func (x *FailTask) GetUndecodableInput() string {
+	if x != nil && x.UndecodableInput != nil {
+		return *x.UndecodableInput
+	}
+	return ""
 }
 
 type Error struct {
@@ -6462,11 +6470,12 @@ type WriteJournal struct {
 	SignalWindow  uint32         `protobuf:"varint,17,opt,name=signal_window,json=signalWindow,proto3" json:"signal_window,omitempty"` // from version 8
 	Compensate    []uint64       `protobuf:"varint,18,rep,packed,name=compensate,proto3" json:"compensate,omitempty"`                  // from version 10
 	// From version 12:
-	Spent         []uint64 `protobuf:"varint,19,rep,packed,name=spent,proto3" json:"spent,omitempty"`
-	Commit        uint64   `protobuf:"varint,20,opt,name=commit,proto3" json:"commit,omitempty"`
-	Final         []uint64 `protobuf:"varint,21,rep,packed,name=final,proto3" json:"final,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Spent             []uint64 `protobuf:"varint,19,rep,packed,name=spent,proto3" json:"spent,omitempty"`
+	Commit            uint64   `protobuf:"varint,20,opt,name=commit,proto3" json:"commit,omitempty"`
+	Final             []uint64 `protobuf:"varint,21,rep,packed,name=final,proto3" json:"final,omitempty"`
+	UndecodableSignal string   `protobuf:"bytes,60,opt,name=undecodable_signal,json=undecodableSignal,proto3" json:"undecodable_signal,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *WriteJournal) Reset() {
@@ -6644,6 +6653,13 @@ func (x *WriteJournal) GetFinal() []uint64 {
 		return x.Final
 	}
 	return nil
+}
+
+func (x *WriteJournal) GetUndecodableSignal() string {
+	if x != nil {
+		return x.UndecodableSignal
+	}
+	return ""
 }
 
 type JournalRecord struct {
@@ -8758,7 +8774,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
 	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\x12\x18\n" +
-	"\aresults\x18\x04 \x03(\fR\aresults\"\x8f\x05\n" +
+	"\aresults\x18\x04 \x03(\fR\aresults\"\xd7\x05\n" +
 	"\bFailTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
@@ -8778,7 +8794,9 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05begun\x186 \x01(\v2\x19.fanfold.fsm.v1.BegunStepR\x05begun\x12%\n" +
 	"\x0eunreachable_ms\x18( \x01(\x03R\runreachableMs\x12\x1b\n" +
 	"\tno_effect\x18) \x01(\bR\bnoEffect\x12\x1a\n" +
-	"\breturned\x187 \x03(\x04R\breturned\"\x91\x01\n" +
+	"\breturned\x187 \x03(\x04R\breturned\x120\n" +
+	"\x11undecodable_input\x18< \x01(\tH\x00R\x10undecodableInput\x88\x01\x01B\x14\n" +
+	"\x12_undecodable_input\"\x91\x01\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
@@ -8911,7 +8929,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12\x10\n" +
 	"\x03seq\x18\x06 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04data\x18\a \x01(\fR\x04data\x12\x14\n" +
-	"\x05owner\x18\b \x01(\x04R\x05owner\"\xd8\x05\n" +
+	"\x05owner\x18\b \x01(\x04R\x05owner\"\x87\x06\n" +
 	"\fWriteJournal\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
@@ -8939,7 +8957,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"compensate\x12\x14\n" +
 	"\x05spent\x18\x13 \x03(\x04R\x05spent\x12\x16\n" +
 	"\x06commit\x18\x14 \x01(\x04R\x06commit\x12\x14\n" +
-	"\x05final\x18\x15 \x03(\x04R\x05final\"\xae\x04\n" +
+	"\x05final\x18\x15 \x03(\x04R\x05final\x12-\n" +
+	"\x12undecodable_signal\x18< \x01(\tR\x11undecodableSignal\"\xae\x04\n" +
 	"\rJournalRecord\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
@@ -9477,6 +9496,7 @@ func file_fsmpb_command_proto_init() {
 	}
 	file_fsmpb_command_proto_msgTypes[3].OneofWrappers = []any{}
 	file_fsmpb_command_proto_msgTypes[28].OneofWrappers = []any{}
+	file_fsmpb_command_proto_msgTypes[45].OneofWrappers = []any{}
 	file_fsmpb_command_proto_msgTypes[61].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

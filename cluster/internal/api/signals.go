@@ -37,7 +37,7 @@ func (s *server) SendSignal(ctx context.Context, req *apiv1.SendSignalRequest) (
 				}
 				c.Job = id[:]
 			}
-			if err := s.checkSignalValues(c, c.Value); err != nil {
+			if err := s.checkSignalValues(eng, c, c.Value); err != nil {
 				return nil, err
 			}
 			a, request, index, err := s.proposeSignal(ctx, eng, c)
@@ -60,22 +60,6 @@ func signalQueues(e *affectedQueues, msg proto.Message) {
 	if q.GetSubject() != "" {
 		e.addAny()
 	}
-}
-
-// checkSignalValues rejects a mistyped signal value that the receiving job would take for a "no".
-func (s *server) checkSignalValues(c *fsmpb.SendSignal, values ...[]byte) error {
-	v := s.host.Machine().View()
-	defer v.Close()
-	g, err := v.Listener(c)
-	if err != nil || g == nil {
-		return err
-	}
-	for _, value := range values {
-		if err := g.Suits(c.Name, value); err != nil {
-			return convert.Invalid("%v", err)
-		}
-	}
-	return nil
 }
 
 // fillSignalDefaults sets the sender of a signal, and null as its default value.
@@ -155,7 +139,8 @@ func (s *server) CreateLink(ctx context.Context, req *apiv1.CreateLinkRequest) (
 			if to := q.GetQuestion(); to != nil {
 				c.Question = &fsmpb.QuestionRef{Step: to.Step, Entry: to.Entry, Id: to.Id}
 			} else {
-				err = s.checkSignalValues(&fsmpb.SendSignal{Job: c.Job, Namespace: namespace, Name: c.Name}, values...)
+				signal := &fsmpb.SendSignal{Job: c.Job, Namespace: namespace, Name: c.Name}
+				err = s.checkSignalValues(eng, signal, values...)
 			}
 			if err != nil {
 				return nil, err

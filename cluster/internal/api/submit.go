@@ -98,6 +98,9 @@ func (s *server) storeJobs(
 			err = s.authorizeJob(caller, j)
 			job.Graph, job.Options = j.GetGraph(), convert.WithCallScope(job.Options, scope)
 		}
+		if err == nil {
+			err = s.checkStartSignal(eng, j.GetSignal(), job)
+		}
 		if err != nil {
 			slab[i].Id, slab[i].Error = convert.Truncate(j.GetId(), convert.NameMax), s.errorInfo(err)
 			continue

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/signalform"
+	"github.com/fanfold/fanfold/cluster/internal/signalcheck"
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -69,12 +69,7 @@ func (d *dashboard) fillSignalForms(ctx context.Context, job *apiv1.JobStatus, w
 // declaredExample returns "" unless the workers of a job's tasks agree on a signal's type.
 func (d *dashboard) declaredExample(ctx context.Context, job *apiv1.JobStatus, graph *dag.Graph, signal string) string {
 	q := &apiv1.DescribeSignalRequest{Namespace: job.GetNamespace(), Name: signal, Version: job.GetVersion()}
-	for _, s := range graph.Steps {
-		runsTask := s.Task != "" && s.Kind != dag.StepSignal
-		if runsTask && len(q.Tasks) < maxSignalReaders && !slices.Contains(q.Tasks, s.Task) {
-			q.Tasks = append(q.Tasks, s.Task)
-		}
-	}
+	q.Tasks = signalcheck.Readers(graph, maxSignalReaders)
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	res, _ := call(ctx, d.api.DescribeSignal, q) // there may be no leader, or one before 0.6
@@ -106,7 +101,7 @@ func checkSignalFields(form url.Values, value []byte) error {
 	if form.Has("unchecked") {
 		return nil
 	}
-	return signalform.Check(form.Get("example"), value)
+	return signalcheck.Fields(form.Get("example"), value)
 }
 
 // sendSignal sends a signal to a job.

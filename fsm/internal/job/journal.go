@@ -379,6 +379,7 @@ func KeyEntry(step record.TaskRef, n uint64) []byte {
 const (
 	OfferHeld       = 'h'
 	OfferUnexpected = 'w'
+	OfferSetAside   = 'x' // steps of any kind that could not decode a signal; from meta.VersionSetAside
 )
 
 // KeyOffers returns the prefix of the functions of one kind in a list.

@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/signals"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
@@ -22,6 +23,9 @@ import (
 // task. The error is recorded, and the function runs again to handle it. The report may also hold
 // the function.
 func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
+	if a, handled := signals.InputFailed(t, c); handled {
+		return a
+	}
 	inStep := noteBegun(t, c)
 	noteReturned(t, c)
 	holds := c.HeldAt != 0 && t.Since(meta.VersionHolds)

@@ -22,6 +22,8 @@ import (
 //     cancellation, pause and job timeouts apply as usual.
 //   - One that waits for signals while its job has others. Newer code may have a case for them,
 //     and nothing else would dispatch it.
+//
+// A third list has the steps whose workers could not decode a signal; see signals.SetAside.
 
 var holdBackoff = dag.Retry{FirstMS: 500, FactorMilli: 1500, CapMS: 5 * 60_000, JitterPercent: 30}
 
@@ -152,6 +154,10 @@ func FireOffers(t *txn.Tx, at record.TaskRef) {
 		switch j := t.Job(ref.Job); {
 		case j == nil || j.State.Ended(): // a quarantine may have left it behind
 			t.Del(job.KeyOffer(list, at.Step, ref))
+		case list == job.OfferSetAside:
+			if (function{t, j, ref}).newestWorker() != 0 {
+				signals.OfferAgain(t, j)
+			}
 		case list == job.OfferUnexpected:
 			t.SetTimerSoon(record.TimerChildJobs, ref)
 		case j.Steps[ref.Step].State == record.TaskRetry && function{t, j, ref}.aimAtNewWorker():
@@ -159,6 +165,10 @@ func FireOffers(t *txn.Tx, at record.TaskRef) {
 			lease.FireRetry(t, ref)
 		}
 		at.Job = ref.Job
+		if list == job.OfferSetAside && t.Spent() { // it moves values
+			continuePass(t, t.Now+offerPauseMS, at)
+			return
+		}
 	}
 	if len(page) == offerPage {
 		continuePass(t, t.Now+offerPauseMS, at)

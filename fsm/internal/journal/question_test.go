@@ -129,8 +129,8 @@ func TestStaleAnswer_OfAGraphIsAWarning(t *testing.T) {
 	for next, want := range map[string]int{"Read logs?": 0, "Drop database?": 1} {
 		b := newBench(t)
 		b.do(fsmtest.Submit("a", twice, "1"))
-		b.do(signalLink("ann", "Read logs?"), signalLink("bob", "Read logs?"))
-		b.do(fsmtest.UseLink(asker, "ann", 1), fsmtest.UseLink(asker, "bob", 1))
+		b.do(signalLink("ann", "Read logs?"), fsmtest.UseLink(asker, "ann", 1))
+		b.do(signalLink("bob", "Read logs?"), fsmtest.UseLink(asker, "bob", 1))
 		b.do(signalLink("next", next))
 		b.wantWarnings(0)
 		b.do(fsmtest.Complete(b.take("t").Grant, "1"))

@@ -45,6 +45,7 @@ func (a attempt) matchSignals(c *fsmpb.WriteJournal, w *checkedWrite) *refusal.R
 
 // finishWithSignal gives a wait that is about to be appended the oldest signal of a name.
 func (f function) finishWithSignal(e *job.Entry, name string) {
+	cases := e.Cases
 	if e.Kind == job.EntryFirst {
 		won := job.Case{Signal: name}
 		e.Winner = uint64(slices.Index(e.Cases, won))
@@ -52,4 +53,5 @@ func (f function) finishWithSignal(e *job.Entry, name string) {
 	}
 	e.Value.Inline = signals.TakeFor(f.t, f.j, name, e)
 	e.FinishedMS = f.t.Now
+	f.waitEnded(e, cases)
 }

@@ -151,6 +151,7 @@ func (f function) tryFinish(h *job.Journal, n uint64) (finished bool, due int64)
 	default:
 		f.finish(h, n, e, job.Value{}, nil)
 	}
+	f.waitEnded(e, nil)
 	f.save(h)
 	return true, 0
 }
@@ -193,7 +194,8 @@ func (f function) decide(h *job.Journal, n uint64, e *job.Entry) (finished bool,
 	if winner < 0 {
 		return false, due
 	}
-	won := e.Cases[winner]
+	cases := e.Cases
+	won := cases[winner]
 	e.Winner, e.Cases = uint64(winner), slices.Clone(e.Cases[winner:winner+1])
 	switch {
 	case won.Signal != "":
@@ -205,6 +207,7 @@ func (f function) decide(h *job.Journal, n uint64, e *job.Entry) (finished bool,
 		f.finish(h, n, e, job.Value{}, nil)
 		f.tryFinish(h, won.Entry) // a timer
 	}
+	f.waitEnded(e, cases)
 	f.save(h)
 	return true, 0
 }

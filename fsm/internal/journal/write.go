@@ -136,6 +136,7 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 	if a.t.Since(meta.VersionCommit) {
 		a.applyCommit(h, c)
 	}
+	a.setAsideSignal(h, c)
 	a.save(h)
 	if len(w.entries) > 0 {
 		a.progressed()

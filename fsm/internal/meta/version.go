@@ -178,6 +178,9 @@ const (
 	VersionFailedStreams = Version12 // the stream values of a task or step that fails for good are withdrawn
 	VersionTickZones     = Version12 // JobOptions.tick_zone
 	VersionAcceptInputs  = Version12 // a rewind past the entry of a hold accepts the recorded inputs
+
+	VersionSetAside   = Version12 // a signal that does not decode is set aside, and its wait goes on
+	VersionLinksClose = Version12 // a link that sends a signal closes when its wait ends
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later

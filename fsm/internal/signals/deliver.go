@@ -48,6 +48,7 @@ func StepWaits(t *txn.Tx, j *job.Job, i uint32) {
 
 // WaitOver unregisters a step that stops waiting for a signal.
 func WaitOver(t *txn.Tx, j *job.Job, i uint32) {
+	WaitEnded(t, j, WaitEnd{Names: []string{j.Plan.Steps[i].Step.Task}})
 	if t.Since(meta.VersionSignalBuffers) {
 		unlisten(t, j, i)
 	} else if h, ok := subjectOfStep(t, j, i); ok {
@@ -143,6 +144,7 @@ func deliverOldest(t *txn.Tx, j *job.Job, urgent bool) bool {
 		noteConsumed(t, j, l)
 	}
 	saveReceipt(t, j, m.step, &receipt{seq: m.seq, subject: m.subject, request: l.request})
+	WaitEnded(t, j, endBySignal(j, m.step, m.seq))
 	endWait(t, j, m.step, l.doc())
 	return true
 }

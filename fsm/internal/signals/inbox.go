@@ -193,4 +193,5 @@ func JobPurged(t *txn.Tx, j *job.Job) {
 		t.Del(keySubmission(j.ID))
 	}
 	dropReceipts(t, j)
+	dropSetAside(t, j)
 }

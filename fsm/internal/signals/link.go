@@ -44,6 +44,9 @@ type Link struct {
 	// question is set if the link answers that instead of sending a signal. Signal is then its name.
 	question *questionRef
 	Question QuestionState // set by View.Link; not stored
+
+	closes   bool   // it sends a signal, and was created from meta.VersionLinksClose on
+	closedBy uint64 // why its wait has ended, as in WaitEnd.cause; 0 until then
 }
 
 // Offer is one possible answer to a link.
@@ -71,6 +74,8 @@ func (l *Link) encode() []byte {
 		e.Uint(uint64(q.step))
 		e.Uint(q.entry)
 		e.Raw(q.id[:])
+	} else if l.closes {
+		e.Uint(l.closedBy)
 	}
 	return e
 }
@@ -84,16 +89,21 @@ func decodeLink(b []byte) *Link {
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
 		l.Answers = append(l.Answers, Offer{d.Str(), d.Bytes()})
 	}
-	if len(d.Rest) > 0 && !d.Bad {
+	if len(d.Rest) > len(job.QuestionID{}) && !d.Bad { // longer than any number
 		l.question = &questionRef{step: d.U32(), entry: d.Uint()}
 		copy(l.question.id[:], d.Raw(len(l.question.id)))
+	} else if len(d.Rest) > 0 {
+		l.closes = true
+		l.closedBy = d.Uint()
 	}
 	d.End()
 	return l
 }
 
-// closed reports whether the link has been answered or has expired.
-func (l *Link) closed(wallMS int64) bool { return l.Chosen > 0 || wallMS >= l.UntilMS }
+// closed reports whether the link has been answered, has outlived its wait or has expired.
+func (l *Link) closed(wallMS int64) bool {
+	return l.Chosen > 0 || l.closedBy != 0 || wallMS >= l.UntilMS
+}
 
 func keyLink(id record.JobID, sum []byte) []byte {
 	return append(record.KeyData(id, record.PartLink), sum...)
@@ -130,6 +140,7 @@ func CreateLink(t *txn.Tx, c *fsmpb.CreateLink) txn.Answer {
 		r = attachQuestion(t, j, l, c.Question)
 	} else {
 		_, _, r = receiver(t, j, c.Name)
+		l.closes = t.Since(meta.VersionLinksClose)
 	}
 	if r == nil {
 		r = makeRoomForLink(t, j)
@@ -228,6 +239,8 @@ func UseLink(t *txn.Tx, c *fsmpb.UseLink) txn.Answer {
 		return txn.Answer{Job: id, State: j.State, Existing: true}
 	case l.Chosen > 0:
 		return txn.Reject(refusal.CodeConflict, "%s has already answered through this link: %s", l.Person, l.Answers[l.Chosen-1].Label)
+	case l.closedBy != 0:
+		return txn.Answer{Refusal: questionClosed()}
 	case l.closed(t.Wall):
 		return txn.Reject(refusal.CodeConflict, "the link has expired")
 	case c.Answer == 0 || int(c.Answer) > len(l.Answers):
@@ -256,6 +269,9 @@ func (v View) Link(id record.JobID, sum []byte) (l *Link, err error) {
 		return nil, job.ErrNotFound
 	}
 	l = decodeLink(slices.Clone(b))
+	if l.closedBy != 0 {
+		l.Question = QuestionGone
+	}
 	if l.question != nil {
 		j := job.ReadJob(v.Disk, id)
 		if j == nil {

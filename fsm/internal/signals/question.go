@@ -15,11 +15,11 @@ import (
 type QuestionState int
 
 const (
-	NoQuestion       QuestionState = iota // the link sends a signal
+	NoQuestion       QuestionState = iota // the link sends a signal, and its wait has not ended
 	QuestionOpen                          // it can be answered
 	QuestionAnswered                      // through this link or another
 	QuestionExpired                       // its timeout has passed
-	QuestionGone                          // it was withdrawn or removed, or its function has ended
+	QuestionGone                          // it was withdrawn or removed, or its function or wait has ended
 )
 
 // questionRef names a question of a link's job.

@@ -37,7 +37,7 @@ func sendRequest(t *txn.Tx, c *fsmpb.SendSignal, l *bufferedSignal, from txn.Ori
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	if q := loadRequest(t, id); q != nil {
+	if q := loadRequest(t, id); q != nil && !replacesRejected(t, id, q) {
 		return txn.Answer{Job: q.Job, Existing: true, Request: id}
 	}
 	saveRequest(t, id, &Request{Namespace: c.Namespace}) // first, because a step may consume it at once

@@ -91,7 +91,8 @@ func route(t *txn.Tx, c *fsmpb.SendSignal, key string, l *bufferedSignal, from t
 		to, sinceMS = loadInbox(t, j).chain(j) // the first copy of a repeated signal may have gone to an earlier job of the entity
 	}
 	dedup := dedupHash(c.Namespace, c.Name, string(to[:]), key)
-	if _, yes := repeated(t, key, dedup, sinceMS); yes {
+	o, isRepeated := repeated(t, key, dedup, sinceMS)
+	if isRepeated && !replacesSetAside(t, c, dedup, o, func() *job.Job { return j }) {
 		return txn.Answer{Job: j.ID, State: j.State, Existing: true}
 	}
 	if !t.Since(meta.VersionSignalBuffers) {
@@ -127,6 +128,9 @@ func accept(t *txn.Tx, j *job.Job, l *bufferedSignal, force bool) *refusal.Refus
 	seq := t.NextSeq()
 	buffer(t, in, l.name, seq, l.encode())
 	noteAnswer(t, j, in, seq, l.through)
+	if l.through != nil { // the wait may not have begun, and must not find two answers
+		closeLinks(t, j, WaitEnd{Names: []string{l.name}, Seq: seq})
+	}
 	if q := in.find(l.name); force {
 		q.plainFrom = 0
 	} else if q.plainFrom == 0 && j.Opts.Unique != nil && len(j.Plan.Graph.FunctionSteps()) > 0 && t.Since(meta.VersionHolds) {

@@ -14,7 +14,7 @@
 // A signal that arrives early is buffered, and signals are delivered in order of arrival
 // (deliver.go). Each goes to one step. If a retry or a lost race discards that step's work, the
 // signal returns to its buffer (receipt.go). A signal with a key is accepted only once within a
-// week (dedup.go).
+// week (dedup.go). One that does not decode is set aside (set_aside.go, reopen.go).
 //
 // A request is a signal whose sender waits for the reply of a task (request.go).
 package signals

@@ -28,7 +28,8 @@ func signalWithStart(t *txn.Tx, c *fsmpb.SendSignal, key string, l *bufferedSign
 		}
 	}
 	h := dedupHash(c.Namespace, c.Name, to, key)
-	if o, yes := repeated(t, key, h, sinceMS); yes {
+	o, isRepeated := repeated(t, key, h, sinceMS)
+	if isRepeated && !replacesSetAside(t, c, h, o, func() *job.Job { return t.Job(o.job) }) {
 		return txn.Answer{Job: o.job, Existing: true}
 	}
 	a := submit.SubmitJob(t, c.Start, from)

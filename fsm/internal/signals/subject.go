@@ -49,10 +49,11 @@ func toSubject(t *txn.Tx, c *fsmpb.SendSignal, key string, l *bufferedSignal) tx
 		return toSubjectV4(t, c, l)
 	}
 	dedup := dedupHash(c.Namespace, c.Name, c.Subject, key)
-	if _, yes := repeated(t, key, dedup, 0); yes {
+	h := subjectOf(c.Namespace, c.Name, c.Subject)
+	o, isRepeated := repeated(t, key, dedup, 0)
+	if isRepeated && !replacesSetAside(t, c, dedup, o, func() *job.Job { return firstWaiter(t, h) }) {
 		return txn.Answer{Existing: true}
 	}
-	h := subjectOf(c.Namespace, c.Name, c.Subject)
 	waiter, n := firstWaiter(t, h), loadSubject(t, h).signals.count
 	if a := decodeUsage(t.Get(keyUsage())); (waiter == nil || n > 0) && (n >= bufferMax || a.n >= subjectSignalsMax || a.bytes >= subjectBytesMax) {
 		r := refusal.New(refusal.CodeTooLarge,

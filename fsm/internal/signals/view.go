@@ -11,11 +11,19 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/unique"
 )
 
-// Listener returns the graph of the job that would receive a signal now. It handles signals that
-// are addressed by job ID or by subject, and returns nil if the job is not known.
-func (v View) Listener(c *fsmpb.SendSignal) (g *dag.Graph, err error) {
+// Listener returns the graph and the pinned version of the job that would receive a signal now. The
+// graph is nil if the job is not known.
+func (v View) Listener(c *fsmpb.SendSignal) (g *dag.Graph, version string, err error) {
 	defer record.Catch(&err)
 	id, ok := record.JobIDOf(c.Job)
+	if c.JobKey != "" {
+		id, ok = v.JobOfKey(c.Namespace, c.JobKey)
+	}
+	if c.Unique != "" {
+		if all := v.Holders(c.Namespace, c.Workflow, c.Unique); len(all) > 0 {
+			id, ok = all[0], true
+		}
+	}
 	if c.Subject != "" {
 		h := subjectOf(c.Namespace, c.Name, c.Subject)
 		low, high := uint64(0), unindexedBelow(v.Disk.Get)
@@ -30,13 +38,27 @@ func (v View) Listener(c *fsmpb.SendSignal) (g *dag.Graph, err error) {
 		})
 	}
 	if !ok {
-		return nil, nil
+		return nil, "", nil
 	}
 	b := v.Disk.Get(record.KeyJob(id))
 	if b == nil {
-		return nil, nil
+		return nil, "", nil
 	}
-	return v.StoredGraph(job.GraphOf(b)), nil
+	j := job.DecodeJob(id, b)
+	return v.StoredGraph(j.Graph), j.Opts.GetVersion(), nil
+}
+
+// maxBufferedNames limits the result of BufferedNames.
+const maxBufferedNames = 10
+
+// BufferedNames returns the names of a job's buffered signals.
+func (v View) BufferedNames(id record.JobID) (names []string) {
+	if b := v.Disk.Get(keyInbox(id)); b != nil {
+		for _, q := range decodeInbox(b).queues {
+			names = append(names, q.name)
+		}
+	}
+	return names[:min(len(names), maxBufferedNames)]
 }
 
 // Buffered returns the number of a job's buffered signals, and the job that inherited its

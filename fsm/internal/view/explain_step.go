@@ -138,6 +138,7 @@ func (x *explainer) signal(tk *job.Task, sinceMS int64) {
 		text += ", addressed by job ID" + x.subjectHint(at)
 	}
 	x.add(Reason{Why: WhyWaiting, Text: text, SinceMS: sinceMS, UntilMS: x.v.due(x.j, x.sp.Step, tk)})
+	x.unconsumedSignals()
 }
 
 // subjectHint returns the text that names the step's subject, which is at JSON pointer at in its

@@ -37,6 +37,7 @@ type JobView struct {
 	Run          uint64            // how often it has continued as new
 	RunSinceMS   int64             // when it last did; 0 if never
 	Signals      uint64            // buffered signals that no step has received
+	SignalNames  []string          // the names of the first of those
 	Next         record.JobID      // the job that inherited its unconsumed signals; zero if none
 	Halt         *HaltView         // nil unless it is paused or will pause before a step
 	Version      string            // the worker version that it is pinned to; "" if none
@@ -202,6 +203,7 @@ func (v View) job(j *job.Job) *JobView {
 	}
 	if g.Listens() {
 		view.Signals, view.Next = signals.Of(v.View).Buffered(j.ID)
+		view.SignalNames = signals.Of(v.View).BufferedNames(j.ID)
 	}
 	if g.Again != nil {
 		run := job.ReadRunInfo(v.Disk, j.ID)

@@ -176,6 +176,9 @@ func (v View) function(id record.JobID, step string) (j *job.Job, g *dag.Graph, 
 func (x *explainer) function(tk *job.Task, sinceMS int64) {
 	w := job.WaitOf(x.v.Disk, x.j.Ref(x.step))
 	r := Reason{Why: WhyWaiting, Text: w.Text, SinceMS: sinceMS, UntilMS: x.v.State.Shown(tk.Due), Job: w.Child}
+	if w.Signal != "" {
+		defer x.unconsumedSignals()
+	}
 	if w.Child.IsZero() {
 		x.add(r)
 		return

@@ -14,6 +14,9 @@ func (v View) Warnings(id record.JobID) (warnings []string, err error) {
 	}
 	g := v.StoredGraph(j.Graph)
 	warnings = append(warnings, v.answerWarnings(j, g)...)
+	if g.Listens() {
+		warnings = append(warnings, v.setAsideWarnings(id)...)
+	}
 	if g.Compensable() {
 		warnings = append(warnings, v.stuckWarnings(j, g)...)
 		warnings = append(warnings, v.keptEffectWarnings(id)...)

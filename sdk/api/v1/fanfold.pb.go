@@ -850,10 +850,11 @@ type JobStatus struct {
 	// The remaining fields are set by GetJob without wait_ms.
 	// Tasks of the job and of its attached descendants that have a compensation and may have had an
 	// effect, but were not compensated. A long list is cut: see more.
-	NotCompensated []*UncompensatedTask `protobuf:"bytes,120,rep,name=not_compensated,json=notCompensated,proto3" json:"not_compensated,omitempty"`
-	Warnings       []string             `protobuf:"bytes,121,rep,name=warnings,proto3" json:"warnings,omitempty"` // what else an operator should check, for display
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	NotCompensated      []*UncompensatedTask `protobuf:"bytes,120,rep,name=not_compensated,json=notCompensated,proto3" json:"not_compensated,omitempty"`
+	Warnings            []string             `protobuf:"bytes,121,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                    // what else an operator should check, for display
+	BufferedSignalNames []string             `protobuf:"bytes,160,rep,name=buffered_signal_names,json=bufferedSignalNames,proto3" json:"buffered_signal_names,omitempty"` // up to 10 names of the buffered signals
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *JobStatus) Reset() {
@@ -1162,6 +1163,13 @@ func (x *JobStatus) GetNotCompensated() []*UncompensatedTask {
 func (x *JobStatus) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *JobStatus) GetBufferedSignalNames() []string {
+	if x != nil {
+		return x.BufferedSignalNames
 	}
 	return nil
 }
@@ -3987,9 +3995,13 @@ type Failure struct {
 	// only attempt, that skips its compensation. From cluster version 12.
 	NoEffect bool `protobuf:"varint,41,opt,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"`
 	// The failed journal entries whose errors a function returns, at most 100. From cluster version 12.
-	Returned      []uint64 `protobuf:"varint,54,rep,packed,name=returned,proto3" json:"returned,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Returned []uint64 `protobuf:"varint,54,rep,packed,name=returned,proto3" json:"returned,omitempty"`
+	// The handler was not called, because the input does not decode. This is the member of the input that
+	// does not, or "" if that is unknown. If it comes from a signal, the job does not fail. From cluster
+	// version 12.
+	UndecodableInput *string `protobuf:"bytes,60,opt,name=undecodable_input,json=undecodableInput,proto3,oneof" json:"undecodable_input,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Failure) Reset() {
@@ -4125,6 +4137,13 @@ func (x *Failure) GetReturned() []uint64 {
 		return x.Returned
 	}
 	return nil
+}
+
+func (x *Failure) GetUndecodableInput() string {
+	if x != nil && x.UndecodableInput != nil {
+		return *x.UndecodableInput
+	}
+	return ""
 }
 
 type WorkResponse struct {
@@ -4802,10 +4821,13 @@ type JournalWrite struct {
 	// list may also have the failed steps that they have compensated.
 	Spent []uint64 `protobuf:"varint,17,rep,packed,name=spent,proto3" json:"spent,omitempty"`
 	// durable.Commit: a retry keeps this many entries, and those in final are never compensated.
-	Commit        uint64   `protobuf:"varint,18,opt,name=commit,proto3" json:"commit,omitempty"`
-	Final         []uint64 `protobuf:"varint,19,rep,packed,name=final,proto3" json:"final,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Commit uint64   `protobuf:"varint,18,opt,name=commit,proto3" json:"commit,omitempty"`
+	Final  []uint64 `protobuf:"varint,19,rep,packed,name=final,proto3" json:"final,omitempty"`
+	// With suspend: the one awaited entry has a signal that the worker cannot decode, for this reason.
+	// The cluster sets the signal aside, and the entry waits again, with more_cases if it had several.
+	UndecodableSignal string `protobuf:"bytes,60,opt,name=undecodable_signal,json=undecodableSignal,proto3" json:"undecodable_signal,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *JournalWrite) Reset() {
@@ -4969,6 +4991,13 @@ func (x *JournalWrite) GetFinal() []uint64 {
 		return x.Final
 	}
 	return nil
+}
+
+func (x *JournalWrite) GetUndecodableSignal() string {
+	if x != nil {
+		return x.UndecodableSignal
+	}
+	return ""
 }
 
 // JournalRecord is a new entry. Fields that JournalEntry has too are described there.
@@ -5672,7 +5701,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0eGetJobResponse\x12'\n" +
 	"\x03job\x18\x01 \x01(\v2\x15.fanfold.v1.JobStatusR\x03job\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12-\n" +
-	"\x06result\x18\x03 \x01(\v2\x15.fanfold.v1.JobResultR\x06result\"\xd3\v\n" +
+	"\x06result\x18\x03 \x01(\v2\x15.fanfold.v1.JobResultR\x06result\"\x88\f\n" +
 	"\tJobStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x1a\n" +
@@ -5720,7 +5749,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tpartition\x18p \x01(\tR\tpartition\x12#\n" +
 	"\rinput_preview\x18q \x01(\tR\finputPreview\x12F\n" +
 	"\x0fnot_compensated\x18x \x03(\v2\x1d.fanfold.v1.UncompensatedTaskR\x0enotCompensated\x12\x1a\n" +
-	"\bwarnings\x18y \x03(\tR\bwarnings\x1a:\n" +
+	"\bwarnings\x18y \x03(\tR\bwarnings\x123\n" +
+	"\x15buffered_signal_names\x18\xa0\x01 \x03(\tR\x13bufferedSignalNames\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
@@ -5962,7 +5992,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\areplies\x18F \x03(\v2\x11.fanfold.v1.ReplyR\areplies\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05items\x12-\n" +
 	"\x05begun\x18\b \x01(\v2\x17.fanfold.v1.JournalStepR\x05begunB\t\n" +
-	"\aoutcome\"\xe5\x03\n" +
+	"\aoutcome\"\xad\x04\n" +
 	"\aFailure\x12+\n" +
 	"\x05error\x18\x01 \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12\x1c\n" +
 	"\tpermanent\x18\x02 \x01(\bR\tpermanent\x12$\n" +
@@ -5978,7 +6008,9 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\fmax_attempts\x18' \x01(\rR\vmaxAttempts\x12%\n" +
 	"\x0eunreachable_ms\x18( \x01(\x03R\runreachableMs\x12\x1b\n" +
 	"\tno_effect\x18) \x01(\bR\bnoEffect\x12\x1a\n" +
-	"\breturned\x186 \x03(\x04R\breturned\"\x91\x02\n" +
+	"\breturned\x186 \x03(\x04R\breturned\x120\n" +
+	"\x11undecodable_input\x18< \x01(\tH\x00R\x10undecodableInput\x88\x01\x01B\x14\n" +
+	"\x12_undecodable_input\"\x91\x02\n" +
 	"\fWorkResponse\x12-\n" +
 	"\awelcome\x18\x01 \x01(\v2\x13.fanfold.v1.WelcomeR\awelcome\x128\n" +
 	"\vassignments\x18\x02 \x03(\v2\x16.fanfold.v1.AssignmentR\vassignments\x12#\n" +
@@ -6046,7 +6078,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06Revoke\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06reason\x182 \x01(\tR\x06reason\"\x8d\x05\n" +
+	"\x06reason\x182 \x01(\tR\x06reason\"\xbc\x05\n" +
 	"\fJournalWrite\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12\x1a\n" +
@@ -6072,7 +6104,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"compensate\x12\x14\n" +
 	"\x05spent\x18\x11 \x03(\x04R\x05spent\x12\x16\n" +
 	"\x06commit\x18\x12 \x01(\x04R\x06commit\x12\x14\n" +
-	"\x05final\x18\x13 \x03(\x04R\x05final\"\xbe\x04\n" +
+	"\x05final\x18\x13 \x03(\x04R\x05final\x12-\n" +
+	"\x12undecodable_signal\x18< \x01(\tR\x11undecodableSignal\"\xbe\x04\n" +
 	"\rJournalRecord\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
@@ -6927,6 +6960,7 @@ func file_v1_fanfold_proto_init() {
 		(*Report_Failure)(nil),
 		(*Report_Release)(nil),
 	}
+	file_v1_fanfold_proto_msgTypes[46].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

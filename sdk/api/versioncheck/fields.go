@@ -53,4 +53,12 @@ var Fields = NewTable(
 		Fields: []string{"JournalWrite.spent", "JournalWrite.commit", "JournalWrite.final"}, Since: 12, Before: Pass,
 		Feature: "a worker that sends them has seen the version",
 	},
+	Row{
+		Fields: []string{"JournalWrite.undecodable_signal"}, Since: 12, Before: Pass,
+		Feature: "a worker that sends it has seen the version",
+	},
+	Row{
+		Fields: []string{"Failure.undecodable_input"}, Since: 12, Before: Pass,
+		Feature: "the error is permanent too",
+	},
 )

@@ -43,7 +43,7 @@ func (x *Execution) First(name string, cases []Case) (winner int, failure *apiv1
 	switch won := cases[winner]; {
 	case won.Entry == nil:
 		x.batch.streak++
-		x.decodeSignal(e, won.Into)
+		x.decodeSignal(e, won.Into, r.Cases)
 	case won.Entry.kind == kindTimer:
 		won.Entry.finished = true
 	default:

@@ -185,8 +185,8 @@ func (x *Execution) timeoutMS(name string, timeout time.Duration) int64 {
 }
 
 // decodeSignal is decode for a value that came from outside, and so says nothing about the code.
-// The error is for the function to handle.
-func (x *Execution) decodeSignal(e *Entry, into Decoder) {
+// A signal is handed back. The function gets the error only for a reply, and below cluster version 12.
+func (x *Execution) decodeSignal(e *Entry, into Decoder, cases []*apiv1.JournalCase) {
 	err := into(x.value(e))
 	if err == nil {
 		return
@@ -198,6 +198,8 @@ func (x *Execution) decodeSignal(e *Entry, into Decoder) {
 		x.meet(x.byName[id], kindMarker)
 	case x.behind():
 		x.passOver(e, "cannot decode it: "+err.Error())
+	case x.mayHandBack(e):
+		x.handBack(e, cases, err)
 	case x.strict:
 		x.append(id, &apiv1.JournalRecord{Kind: kindMarker})
 	}
@@ -256,7 +258,7 @@ func (x *Execution) Reply(name string, request []byte, timeout time.Duration, in
 	e := x.findOrAppend(name, r, nil)
 	x.await([]uint64{e.number}, 0)
 	if e.Err == nil {
-		x.decodeSignal(e, into)
+		x.decodeSignal(e, into, nil)
 	}
 	return e
 }

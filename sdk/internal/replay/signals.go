@@ -26,7 +26,7 @@ func (x *Execution) Receive(name string, timeout time.Duration, into Decoder) *E
 	}
 	if e.Err == nil {
 		x.batch.streak++
-		x.decodeSignal(e, into)
+		x.decodeSignal(e, into, cases)
 	}
 	return e
 }

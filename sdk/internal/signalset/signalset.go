@@ -1,5 +1,5 @@
 // Package signalset records the types of a program's signals, so that its workers can tell the
-// dashboard. A durable function's signals appear in no graph, so nothing else reveals them.
+// leader. A durable function's signals appear in no graph, so nothing else reveals them.
 package signalset
 
 import (
@@ -37,7 +37,7 @@ func (s *Set) Add(name string, t reflect.Type) {
 	if s.bytes > maxBytes {
 		return
 	}
-	example := jsontype.Example(t, nil)
+	example := jsontype.Example(t, severalKinds)
 	s.bytes += len(name) + len(example)
 	if s.bytes > maxBytes {
 		return
@@ -49,6 +49,15 @@ func (s *Set) Add(name string, t reflect.Type) {
 	s.types[name] = t
 	s.examples[name] = json.RawMessage(example)
 	s.encoded = ""
+}
+
+// severalKinds returns null for the types that decode from two kinds of JSON, of which the leader would
+// reject one.
+func severalKinds(t reflect.Type) string {
+	if t == reflect.TypeFor[json.Number]() || jsontype.IsBytes(t) {
+		return "null"
+	}
+	return ""
 }
 
 // JSON returns the value of Hello.signals.

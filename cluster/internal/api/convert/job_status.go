@@ -24,6 +24,7 @@ func JobStatus(j *fsm.JobView) *apiv1.JobStatus {
 	out.Undo, out.Pause = undoStatus(j), pauseStatus(j.Halt)
 	out.Runs, out.RunSinceMs = j.Run, j.RunSinceMS
 	out.BufferedSignals = j.Signals
+	out.BufferedSignalNames = j.SignalNames
 	if !j.Next.IsZero() {
 		out.NextJob = j.Next.String()
 	}

@@ -47,6 +47,7 @@ func ParseJournalWrite(session uint64, w *apiv1.JournalWrite, scope []string) (*
 	c.Spent = w.Spent
 	c.Commit = w.Commit
 	c.Final = w.Final
+	c.UndecodableSignal = Truncate(w.UndecodableSignal, errorMessageMax)
 	var refusal *fsm.Refusal
 	if err := fillJournalWrite(c, w, scope); errors.As(err, &refusal) {
 		return nil, refusal

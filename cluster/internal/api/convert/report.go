@@ -86,6 +86,9 @@ func (o *reportMessages) fill(session uint64, r *apiv1.Report) *fsm.Refusal {
 			RateLimitedMs: min(max(0, f.GetRateLimitedMs()), DurationMaxMS),
 			UnreachableMs: max(0, f.GetUnreachableMs()),
 		}}
+		if f != nil && f.UndecodableInput != nil {
+			o.cmd.GetFailTask().UndecodableInput = new(Truncate(*f.UndecodableInput, errorTypeMax))
+		}
 	case *apiv1.Report_Release:
 		o.cmd.Kind = &fsmpb.Command_ReleaseTask{ReleaseTask: &fsmpb.ReleaseTask{
 			Session: session, Fence: &o.fence, Task: &o.task, LeaseLost: r.GetLeaseLost(), Unstarted: r.GetUnstarted(),

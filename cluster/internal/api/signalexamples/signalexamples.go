@@ -11,6 +11,7 @@ import (
 	"unique"
 
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
+	"github.com/fanfold/fanfold/cluster/internal/signalcheck"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -33,6 +34,8 @@ type Registry struct {
 	mu       sync.Mutex
 	sessions map[uint64]unique.Handle[program] // by session key
 	pruneAt  int
+	// byName has the distinct examples of each signal in sessions. It is nil when out of date.
+	byName map[string][]string
 }
 
 // Sessions is the leader's engine.
@@ -61,6 +64,7 @@ func (r *Registry) Note(open Sessions, key uint64, hello *apiv1.Hello) {
 		r.sessions = map[uint64]unique.Handle[program]{}
 	}
 	r.sessions[key] = p
+	r.byName = nil
 	isDue := len(r.sessions) > max(r.pruneAt, minPrune)
 	r.mu.Unlock()
 	if isDue {
@@ -87,9 +91,40 @@ func (r *Registry) prune(open Sessions) map[unique.Handle[program]]bool {
 	defer r.mu.Unlock()
 	for _, key := range closed {
 		delete(r.sessions, key)
+		r.byName = nil
 	}
 	r.pruneAt = 2 * len(r.sessions)
 	return programs
+}
+
+// Doubts reports whether any worker expects another kind of JSON for a signal. It spares most signals
+// the call of Example, which examines every session.
+func (r *Registry) Doubts(name string, value []byte) bool {
+	rejects := func(example string) bool { return signalcheck.Kinds(example, value) != nil }
+	return slices.ContainsFunc(r.index()[name], rejects)
+}
+
+// index returns byName, which is never changed once it is built.
+func (r *Registry) index() map[string][]string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byName != nil {
+		return r.byName
+	}
+	r.byName = map[string][]string{}
+	seen := map[unique.Handle[program]]bool{}
+	for _, p := range r.sessions {
+		if seen[p] {
+			continue
+		}
+		seen[p] = true
+		for name, example := range p.Value().examples() {
+			if !slices.Contains(r.byName[name], string(example)) {
+				r.byName[name] = append(r.byName[name], string(example))
+			}
+		}
+	}
+	return r.byName
 }
 
 // Example returns the example of a signal, or "" if it is unknown. Workers disagree during a deploy
@@ -117,9 +152,12 @@ func (p program) example(q *apiv1.DescribeSignalRequest) string {
 		!slices.ContainsFunc(q.GetTasks(), runs):
 		return ""
 	}
-	var examples map[string]json.RawMessage
-	if json.Unmarshal([]byte(p.signals), &examples) != nil {
-		return ""
+	return string(p.examples()[q.GetName()])
+}
+
+func (p program) examples() (all map[string]json.RawMessage) {
+	if json.Unmarshal([]byte(p.signals), &all) != nil {
+		return nil
 	}
-	return string(examples[q.GetName()])
+	return all
 }

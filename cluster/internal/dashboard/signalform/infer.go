@@ -6,12 +6,12 @@
 package signalform
 
 import (
-	"bytes"
 	"encoding/json"
 	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/jsontree"
+	"github.com/fanfold/fanfold/cluster/internal/signalcheck"
 	"github.com/fanfold/fanfold/dag"
 )
 
@@ -31,7 +31,7 @@ type Form struct {
 // inputOf returns one of a task's input; both are JSON, or "" if unknown. inputOf is called only for
 // tasks that receive the signal's value.
 func Infer(g *dag.Graph, signal, declared string, inputOf func(task string) string) Form {
-	in := &inference{waits: map[string]bool{}, received: map[string]any{"value": decode([]byte(declared))}}
+	in := &inference{waits: map[string]bool{}, received: map[string]any{"value": signalcheck.Decode([]byte(declared))}}
 	for _, s := range g.Steps {
 		in.waits[s.Name] = s.Kind == dag.StepSignal && s.Task == signal
 	}
@@ -42,7 +42,7 @@ func Infer(g *dag.Graph, signal, declared string, inputOf func(task string) stri
 			if s.Kind != dag.StepTask {
 				return nil
 			}
-			return decode([]byte(inputOf(s.Task)))
+			return signalcheck.Decode([]byte(inputOf(s.Task)))
 		})
 	}
 	if g.Again != nil {
@@ -55,7 +55,7 @@ func Infer(g *dag.Graph, signal, declared string, inputOf func(task string) stri
 	if value == nil {
 		return Form{}
 	}
-	return Form{Example: jsontree.Indent(encode(value)), Answers: in.answers(), Partial: declared == ""}
+	return Form{Example: jsontree.Indent(signalcheck.Encode(value)), Answers: in.answers(), Partial: declared == ""}
 }
 
 type inference struct {
@@ -92,7 +92,7 @@ func (in *inference) addCondition(c dag.Condition) {
 		in.tested = path
 		in.quoted = isQuoted(&c.Of)
 		for _, is := range c.Is {
-			value := decode(is)
+			value := signalcheck.Decode(is)
 			zero := zeroOf(value)
 			in.received = merge(in.received, nest(path, spelled(zero, in.quoted)))
 			if zero != nil && len(in.cases) < maxAnswers && !slices.Contains(in.cases, value) {
@@ -109,11 +109,11 @@ func (in *inference) answers() string {
 		return "Yes=true\nNo=false"
 	}
 	if in.several || len(in.cases) == 0 {
-		return "Answer=" + encode(member(in.received, "value"))
+		return "Answer=" + signalcheck.Encode(member(in.received, "value"))
 	}
 	answer := func(label string, value any) string {
 		received := merge(in.received, nest(in.tested, spelled(value, in.quoted)))
-		return label + "=" + encode(member(received, "value"))
+		return label + "=" + signalcheck.Encode(member(received, "value"))
 	}
 	if _, ok := in.cases[0].(bool); ok {
 		field := strings.ReplaceAll(in.tested[len(in.tested)-1], "=", " ")
@@ -129,7 +129,7 @@ func (in *inference) answers() string {
 		cases = append(cases, zero) // it leads to the branch for all other values
 	}
 	for _, value := range cases {
-		label := strings.ReplaceAll(strings.Trim(encode(value), `"`), "=", " ")
+		label := strings.ReplaceAll(strings.Trim(signalcheck.Encode(value), `"`), "=", " ")
 		if strings.TrimSpace(label) == "" {
 			label = "None"
 		}
@@ -149,7 +149,7 @@ func isQuoted(e *dag.Expr) bool {
 // spelled returns a value as its field holds it.
 func spelled(value any, quoted bool) any {
 	if quoted && value != nil {
-		return encode(value)
+		return signalcheck.Encode(value)
 	}
 	return value
 }
@@ -198,19 +198,4 @@ func zeroOf(value any) any {
 		return json.Number("0")
 	}
 	return nil
-}
-
-// decode returns nil for invalid JSON.
-func decode(doc []byte) (value any) {
-	d := json.NewDecoder(bytes.NewReader(doc))
-	d.UseNumber()
-	if d.Decode(&value) != nil {
-		return nil
-	}
-	return value
-}
-
-func encode(value any) string {
-	doc, _ := json.Marshal(value) // it consists of decoded JSON
-	return string(doc)
 }

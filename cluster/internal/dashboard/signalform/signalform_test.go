@@ -1,7 +1,6 @@
 package signalform
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -74,26 +73,6 @@ func TestInfer_FindsWhatTheGraphReads(t *testing.T) {
 		}
 		if other := Infer(graph, "other", "", inputOf); other != (Form{}) {
 			t.Errorf("%s: another signal has the form %+v", name, other)
-		}
-	}
-}
-
-func TestCheck_NamesTheFieldsThatDiffer(t *testing.T) {
-	for _, c := range []struct{ example, value, want string }{
-		{example: `{"yes":false}`, value: `{"yes":true}`, want: "<nil>"},
-		{example: `{"tags":{}}`, value: `{"tags":{"any":1}}`, want: "<nil>"},
-		{example: "", value: `{"any":1}`, want: "<nil>"},
-		{example: `{"yes":false}`, value: `true`, want: `the value must be like {"yes":false}`},
-		{example: `{"yes":false}`, value: `{"yes":"true"}`, want: `yes must be like false`},
-		{example: `{"yes":false}`, value: `{"yes":null}`, want: `yes must be like false`},
-		{example: `[{"n":0}]`, value: `[{"n":1},{}]`, want: `the field "1.n" is missing`},
-		{
-			example: `{"vote":{"yes":false}}`, value: `{"vote":{"yse":true}}`,
-			want: `the field "vote.yes" is missing; the job is not known to read "vote.yse"`,
-		},
-	} {
-		if got := fmt.Sprint(Check(c.example, []byte(c.value))); got != c.want {
-			t.Errorf("%s for %s: got %s, want %s", c.value, c.example, got, c.want)
 		}
 	}
 }

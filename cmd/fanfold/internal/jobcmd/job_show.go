@@ -97,7 +97,8 @@ func jobStatusTable(rows *output.Rows, job *apiv1.JobStatus, input []byte) {
 		rows.Add("unique key", fmt.Sprintf("held; jobs queued for it: %d", u.GetWaiting()))
 	}
 	if n := job.GetBufferedSignals(); n > 0 {
-		rows.Add("signals", fmt.Sprintf("%d buffered, not consumed", n))
+		names := strings.Join(job.GetBufferedSignalNames(), ", ")
+		rows.Add("signals", fmt.Sprintf("%d buffered, not consumed: %s", n, names))
 	}
 	if next := job.GetNextJob(); next != "" {
 		rows.Add("next job", next+" (inherited the remaining signals)")
