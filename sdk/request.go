@@ -102,10 +102,11 @@ func (s *starter) sendRequest(ctx context.Context, c *Client, q *apiv1.SendSigna
 // Call sends the request and waits for its reply, for as long as ctx allows. It survives failovers:
 // the job consumes the request once, and the reply belongs to this request.
 //
-// The error is a [*RejectedError] if the job has rejected the request or cannot decode it. It matches
-// [ErrConflict] if the job finished without consuming it, or [ErrNoReply] if it did so without
-// replying. If ctx ends first, the error matches [ErrOutcomeUnknown], and the request stays with the
-// job. With [SignalKey], a later call gets the outcome of the same request, until 24 hours after it.
+// The error is a [*RejectedError] if the job has rejected the request or cannot decode it. It
+// matches [ErrConflict] if the job finished without consuming it, or [ErrNoReply] if it did so
+// without replying. If ctx ends first, the error matches [ErrOutcomeUnknown], and the request stays
+// with the job. With [SignalKey], a later call gets the outcome of the same request, until 24 hours
+// after it.
 //
 // A task keeps its slot while it waits. A compensation lends it, so that the recipient can run.
 func (r *Request[In, Out]) Call(ctx context.Context, c *Client, to Callee, in In, opts ...SignalOption) (Out, error) {

@@ -30,8 +30,8 @@ import (
 // durable.Ask. For the callback of another system, such as a payment provider, declare a signal for
 // each request, as the comment of durable.Receive shows.
 //
-// A signal that does not decode into T never reaches the job. It is set aside for a worker with other
-// code, and the wait goes on.
+// A signal that does not decode into T never reaches the job. It is set aside for a worker with
+// other code, and the wait goes on.
 type Signal[T any] struct{ name string }
 
 // NewSignal declares a signal. It panics if the name is invalid.
@@ -214,8 +214,8 @@ func SignalBy(name string) SignalOption { return func(q *apiv1.SendSignalRequest
 // event can reach you twice, or if you repeat the call after an error: otherwise the job gets the
 // signal twice.
 //
-// Send returns [ErrConflict] if the job has finished or has no step left that waits for this signal,
-// and [ErrInvalid] if the job's workers all expect another kind of JSON.
+// Send returns [ErrConflict] if the job has finished or has no step left that waits for this
+// signal, and [ErrInvalid] if the job's workers all expect another kind of JSON.
 func (s *Signal[T]) Send(ctx context.Context, c *Client, to Recipient, v T, opts ...SignalOption) error {
 	return c.sendSignal(ctx, s.name, to, (*T)(nil), v, opts)
 }
@@ -290,9 +290,9 @@ type Answer[T any] struct {
 // without a token. Anyone who has the URL can answer. Opening it changes nothing, so it is safe to
 // send by email.
 //
-// The link closes when another link for the signal is answered, and when the job's wait for the signal
-// ends in any way. So a reminder after a timeout needs a new link. A retry that repeats the wait gets
-// the same answer again: use durable.Ask if a retry can change the question.
+// The link closes when another link for the signal is answered, and when the job's wait for the
+// signal ends in any way. So a reminder after a timeout needs a new link. A retry that repeats the
+// wait gets the same answer again: use durable.Ask if a retry can change the question.
 //
 //	url, err := Approved.Link(ctx, client, job.ID(), sdk.Link[bool]{
 //		For:     "ann",

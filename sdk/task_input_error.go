@@ -10,8 +10,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
 )
 
-// inputError is the cause of a CodecError for a task's input. Its member lets the cluster tell whether
-// a signal is at fault, and which, when the input combines several values.
+// inputError is the cause of a CodecError for a task's input. Its member lets the cluster tell
+// whether a signal is at fault, and which, when the input combines several values.
 type inputError struct {
 	error
 	member string // "" if unknown

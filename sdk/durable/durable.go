@@ -92,7 +92,8 @@ func Sleep(ctx context.Context, d time.Duration) {
 var ErrTimeout = errors.New("timed out")
 
 // Receive waits for a signal and returns its value. A timeout of 0 means none. When it expires, the
-// error matches [ErrTimeout]. A signal that does not decode into T is set aside, and the wait goes on.
+// error matches [ErrTimeout]. A signal that does not decode into T is set aside, and the wait goes
+// on.
 //
 // Signals are buffered and consumed in order of arrival, so a wait can get one that was meant for an
 // earlier wait. To ask a person, use [Ask]. To wait for a callback that answers a request, as from a

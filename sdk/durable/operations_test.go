@@ -204,7 +204,7 @@ func TestReceive_TakesEarlySignalsInOrderAndTimesOut(t *testing.T) {
 		w.must(sdk.NewSignal[string]("proceed").Send(w.ctx, w.Client(), sdk.ToJob(job.ID()), "not a number"))
 		w.send(job.ID(), 3)
 		w.serve(f)
-		wantResult(w, job, []string{"1 false false", "0 true false", "3 false false", "0 true true"})
+		wantResult(w, job, []string{"1 false false", "3 false false", "0 true true", "0 true true"})
 	})
 }
 

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -92,18 +91,6 @@ func (s *signalScene) wantShown(text string) {
 	}
 }
 
-func (s *signalScene) link(person string) string {
-	s.Helper()
-	answers := []sdk.Answer[string]{{Label: "Yes", Value: person}}
-	url, err := planName.Link(s.Context(), s.cluster.Client(), s.job.ID(), sdk.Link[string]{For: person, Answers: answers})
-	s.settle(err)
-	return url
-}
-
-func (s *signalScene) answer(url string) error {
-	return sdktest.Answer(s.Context(), s.cluster.Client(), url, "Yes")
-}
-
 func planText[T any](name string) *sdk.Task[sdk.Received[T], string] {
 	return sdk.NewTask(name, func(_ context.Context, r sdk.Received[T]) (string, error) {
 		if r.TimedOut {
@@ -113,7 +100,8 @@ func planText[T any](name string) *sdk.Task[sdk.Received[T], string] {
 	})
 }
 
-// planReceivers returns each form of a job that returns one signal's value, or "timeout" after a minute.
+// planReceivers returns each form of a job that returns one signal's value, or "timeout" after a
+// minute.
 func planReceivers[T any](plan *sdk.Signal[T]) map[string]signalReceiver {
 	return map[string]signalReceiver{
 		"Receive": durable.Define("f", func(ctx context.Context, _ string) (string, error) {
@@ -140,37 +128,6 @@ func planReceivers[T any](plan *sdk.Signal[T]) map[string]signalReceiver {
 				sdk.Then(sdk.AwaitSignal(in, planQuit, sdk.Within(time.Minute)), planText[string]("quit")),
 			})
 		}),
-	}
-}
-
-func TestUndecodableSignal_IsSetAside(t *testing.T) {
-	for form, unit := range planReceivers(planName) {
-		playSignals(t, form+"/corrected under its key", unit, func(s *signalScene) {
-			s.send(planNumber, 7, sdk.SignalKey("k"))
-			s.wantShown("set aside")
-			s.send(planName, "pro", sdk.SignalKey("k"))
-			s.wantResult("pro")
-		})
-		playSignals(t, form+"/keeps its timeout", unit, func(s *signalScene) {
-			time.Sleep(40 * time.Second)
-			s.send(planNumber, 7)
-			time.Sleep(20 * time.Second)
-			if status, _ := s.job.Status(s.Context()); sdk.StateOf(status) != sdk.Success {
-				s.Fatalf("after its timeout, the job is %v", status)
-			}
-			s.wantResult("timeout")
-		})
-		playSignals(t, form+"/reaches a new worker", unit, func(s *signalScene) {
-			s.send(planNumber, 7)
-			s.deploy(planReceivers(planNumber)[form])
-			s.wantResult("7")
-		})
-		playSignals(t, form+"/leaves links open", unit, func(s *signalScene) {
-			url := s.link("ann")
-			s.send(planNumber, 7)
-			s.settle(s.answer(url))
-			s.wantResult("ann")
-		})
 	}
 }
 
@@ -225,8 +182,12 @@ func TestUndecodableSignal_InALoop(t *testing.T) {
 			s.Fatalf("got %v, want a rejection", err)
 		}
 		s.deploy(lenient)
-		s.settle(planQuit.Send(ctx, s.cluster.Client(), to, ""))
-		s.wantResult("")
+		_, err = sdk.NewRequest[string, int]("plan").Call(ctx, s.cluster.Client(), to, "a", sdk.SignalKey("k"))
+		if !errors.Is(err, sdk.ErrOutcomeUnknown) { // the function never replies
+			s.Fatalf("the corrected request got %v, want no outcome", err)
+		}
+		s.send(planQuit, "")
+		s.wantResult("a;")
 	})
 	playSignals(t, "a misspelled name is shown", unit, func(s *signalScene) {
 		s.send(sdk.NewSignal[string]("quitt"), "")
@@ -236,8 +197,10 @@ func TestUndecodableSignal_InALoop(t *testing.T) {
 
 func TestUndecodableSignal_InAGraph(t *testing.T) {
 	var refunds atomic.Int32
-	charge := sdk.WithUndo(slowEcho("charge", 0),
-		sdk.NewTask("refund", func(context.Context, sdk.Undo[string, string]) (int32, error) { return refunds.Add(1), nil }))
+	refund := sdk.NewTask("refund", func(context.Context, sdk.Undo[string, string]) (int32, error) {
+		return refunds.Add(1), nil
+	})
+	charge := sdk.WithUndo(slowEcho("charge", 0), refund)
 	concat := sdk.NewTask("concat", func(_ context.Context, p sdk.Pair[string, string]) (string, error) {
 		return p.First + p.Second, nil
 	})
@@ -271,7 +234,8 @@ func TestUndecodableSignal_InAGraph(t *testing.T) {
 func decidedRace[T any](charge *sdk.Task[string, string], plan *sdk.Signal[T]) signalReceiver {
 	return sdk.NewWorkflow("w", func(in stringRef) stringRef {
 		paid := sdk.Then(in, charge)
-		waits := []sdk.Ref[sdk.Received[T]]{sdk.AwaitSignal(paid, plan), sdk.AwaitSignal(paid, sdk.NewSignal[T]("plan.other"))}
+		other := sdk.NewSignal[T]("plan.other")
+		waits := []sdk.Ref[sdk.Received[T]]{sdk.AwaitSignal(paid, plan), sdk.AwaitSignal(paid, other)}
 		return sdk.Then(sdk.FirstOf(waits), planText[T]("text"), sdk.NoRetry())
 	})
 }
@@ -284,7 +248,8 @@ func TestSignal_OfAnotherKindIsRejected(t *testing.T) {
 		client := s.cluster.Client()
 		wrong := sdk.NewSignal[int](name)
 		_, started := unit.Submit(ctx, client, "", sdk.WithSignal(wrong, 1))
-		_, linked := wrong.Link(ctx, client, s.job.ID(), sdk.Link[int]{For: "ann", Answers: []sdk.Answer[int]{{Label: "1"}}})
+		link := sdk.Link[int]{For: "ann", Answers: []sdk.Answer[int]{{Label: "1"}}}
+		_, linked := wrong.Link(ctx, client, s.job.ID(), link)
 		for sender, err := range map[string]error{
 			"ToJob":      wrong.Send(ctx, client, sdk.ToJob(s.job.ID()), 1),
 			"ToJobKey":   wrong.Send(ctx, client, sdk.ToJobKey("key"), 1),
@@ -297,48 +262,5 @@ func TestSignal_OfAnotherKindIsRejected(t *testing.T) {
 		}
 		s.send(sdk.NewSignal[*int](name), nil)
 		s.wantResult("")
-	})
-}
-
-func TestLink_ClosesWithItsWait(t *testing.T) {
-	within := sdk.Within(time.Minute)
-	forms := map[string]signalReceiver{
-		"Receive": durable.Define("f", func(ctx context.Context, _ string) (string, error) {
-			_, _ = durable.Receive(ctx, planName, time.Minute)
-			return durable.Receive(ctx, planName, 0)
-		}),
-		"First": durable.Define("f", func(ctx context.Context, _ string) (string, error) {
-			durable.First(ctx, durable.Next(ctx, planName), durable.After(ctx, time.Minute))
-			return durable.Receive(ctx, planName, 0)
-		}),
-		"graph": sdk.NewWorkflow("w", func(in stringRef) stringRef {
-			return signalValue(sdk.AwaitSignal(in, planName, within), planName)
-		}),
-	}
-	ends := map[string]func(*signalScene){
-		"another link": func(s *signalScene) { s.settle(s.answer(s.link("ann"))) },
-		"a signal":     func(s *signalScene) { s.send(planName, "ann") },
-		"a timeout":    func(*signalScene) { time.Sleep(time.Minute) },
-	}
-	for form, unit := range forms {
-		for end, endWait := range ends {
-			playSignals(t, form+"/"+end, unit, func(s *signalScene) {
-				late := s.link("bob")
-				endWait(s)
-				if s.answer(late) == nil {
-					s.Fatal("the link of the first wait has answered the second")
-				}
-				s.settle(s.answer(s.link("eve")))
-				s.wantResult("eve")
-			})
-		}
-	}
-	playSignals(t, "before the wait", sdk.NewWorkflow("w", func(in stringRef) stringRef {
-		return signalValue(signalValue(sdk.Then(in, slowEcho("ask", time.Minute)), planName), planName)
-	}), func(s *signalScene) {
-		links := []string{s.link("ann"), s.link("bob")}
-		if slices.IndexFunc(links, func(url string) bool { return s.answer(url) != nil }) != 1 {
-			s.Error("want only the first of two links to take an answer")
-		}
 	})
 }

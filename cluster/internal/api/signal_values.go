@@ -9,7 +9,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// checkSignalValues rejects values that the receiving job would take for a "no", or could not decode.
+// checkSignalValues rejects values that the receiving job would take for a "no", or could not
+// decode.
 func (s *server) checkSignalValues(eng *engine.Engine, c *fsmpb.SendSignal, values ...[]byte) error {
 	v := s.host.Machine().View()
 	defer v.Close()

@@ -29,9 +29,9 @@ func Readers(g *dag.Graph, limit int) (tasks []string) {
 	return tasks
 }
 
-// Kinds returns an error if a value, or a part of it, is another kind of JSON than in the example, such
-// as a string for a boolean. It accepts null, and a value under a codec. null in the example accepts
-// everything, and an empty object any object.
+// Kinds returns an error if a value, or a part of it, is another kind of JSON than in the example,
+// such as a string for a boolean. It accepts null, and a value under a codec. null in the example
+// accepts everything, and an empty object any object.
 func Kinds(example string, value []byte) error {
 	if bytes.HasPrefix(bytes.TrimSpace(value), []byte(dag.EncodedMark)) {
 		return nil

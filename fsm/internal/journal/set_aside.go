@@ -7,8 +7,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/signals"
 )
 
-// setAsideSignal makes the awaited entry of a write unfinished, if the worker cannot decode its signal.
-// A timeout is part of the entry, and so stays as it was.
+// setAsideSignal makes the awaited entry of a write unfinished, if the worker cannot decode its
+// signal. A timeout is part of the entry, and so stays as it was.
 func (f function) setAsideSignal(h *job.Journal, c *fsmpb.WriteJournal) {
 	awaitsOne := c.Suspend && len(c.Await) == 1 && c.Await[0] != 0
 	if c.UndecodableSignal == "" || !awaitsOne || !f.t.Since(meta.VersionSetAside) {

@@ -14,9 +14,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/worker"
 )
 
-// In a graph, a signal is decoded by the tasks that read it, after its wait has finished. Failing such
-// a task would compensate the job for a sender's slip. So the task is postponed without using an
-// attempt. If nothing has acted on the signal yet, it is also set aside, and the wait opens again.
+// In a graph, a signal is decoded by the tasks that read it, after its wait has finished. Failing
+// such a task would compensate the job for a sender's slip. So the task is postponed without using
+// an attempt. If nothing has acted on the signal yet, it is also set aside, and the wait opens
+// again.
 
 // A postponed task waits for as long as its signal is old, within these limits.
 const (
@@ -61,7 +62,8 @@ func InputFailed(t *txn.Tx, c *fsmpb.FailTask) (a txn.Answer, handled bool) {
 	return a, true
 }
 
-// failedPart returns the expression that yields a member of a step's input, or else the whole input.
+// failedPart returns the expression that yields a member of a step's input, or else the whole
+// input.
 func failedPart(sp *job.StepPlan, member string) *dag.Expr {
 	input := &sp.Step.Input
 	for input.Op == dag.OpAs {
@@ -138,7 +140,8 @@ func reopen(t *txn.Tx, j *job.Job, wait uint32, u Undecoded) {
 	for _, d := range j.Plan.Graph.Dependents(dag.StepID(wait)) {
 		block(t, j, uint32(d))
 	}
-	// The other cases of a select have ignored their timeouts and subjects since the wait had won it.
+	// The other cases of a select have ignored their timeouts and subjects since the wait had won
+	// it.
 	var deaf []uint32
 	for i := range uint32(len(j.Steps)) {
 		if j.Plan.Steps[i].Step.Kind == dag.StepSignal && !listens(j, i) {

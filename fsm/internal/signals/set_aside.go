@@ -36,8 +36,8 @@ type Undecoded struct {
 	Seq    uint64 // its arrival number
 	Reader uint32 // the step whose worker has refused it
 	Direct bool   // see direct.go
-	// OutdatedBy is zero while the signal may still be delivered. Otherwise it is the arrival number
-	// of a later signal that the job has consumed, or noSignal.
+	// OutdatedBy is zero while the signal may still be delivered. Otherwise it is the arrival
+	// number of a later signal that the job has consumed, or noSignal.
 	OutdatedBy uint64
 
 	key      string // the sender's
@@ -160,7 +160,8 @@ func discard(t *txn.Tx, j *job.Job, all []Undecoded, i int) []Undecoded {
 	return all
 }
 
-// OfferAgain returns the signals that a job has set aside to their buffers, unless they are outdated.
+// OfferAgain returns the signals that a job has set aside to their buffers, unless they are
+// outdated.
 func OfferAgain(t *txn.Tx, j *job.Job) {
 	if !j.Plan.Graph.Listens() {
 		return
@@ -209,9 +210,9 @@ func outdate(t *txn.Tx, j *job.Job, end WaitEnd) {
 	}
 }
 
-// replacesSetAside is called for a repeated key, whose record o has the hash h. If the recipient has
-// set the first signal aside, this one may be its correction. It then takes the place of the first,
-// so that the job never gets both. recipient may return nil.
+// replacesSetAside is called for a repeated key, whose record o has the hash h. If the recipient
+// has set the first signal aside, this one may be its correction. It then takes the place of the
+// first, so that the job never gets both. recipient may return nil.
 func replacesSetAside(t *txn.Tx, c *fsmpb.SendSignal, h record.KeyHash, o dedupRecord, recipient func() *job.Job) bool {
 	if !t.Since(meta.VersionSetAside) {
 		return false

@@ -10,8 +10,8 @@ import (
 )
 
 // The answer of a link that sends a signal is buffered like any signal, so a wait may take it after
-// the job has asked something else: in a retry, or if the link is from before meta.VersionLinksClose.
-// The cluster records that this has happened.
+// the job has asked something else: in a retry, or if the link is from before
+// meta.VersionLinksClose. The cluster records that this has happened.
 //
 // Links are deleted when their job ends, but a retry delivers their answers again. A signal keeps its
 // arrival number through that, by which the job's linkHistory recognizes it.

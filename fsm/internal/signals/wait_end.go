@@ -12,9 +12,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// A link that sends a signal belongs to the wait that ends next. If it stayed open after that, a second
-// or late yes would be buffered, and approve the job's next question. A link remembers which signal has
-// closed it, because that signal may turn out not to decode.
+// A link that sends a signal belongs to the wait that ends next. If it stayed open after that, a
+// second or late yes would be buffered, and approve the job's next question. A link remembers which
+// signal has closed it, because that signal may turn out not to decode.
 
 // noSignal stands for the arrival number when a wait ends without a signal. Real ones are greater.
 const noSignal = 1
@@ -37,7 +37,8 @@ func WaitEnded(t *txn.Tx, j *job.Job, end WaitEnd) {
 	closeLinks(t, j, end)
 }
 
-// endBySignal describes the delivery of a signal to step i, which also ends the other cases of its select.
+// endBySignal describes the delivery of a signal to step i, which also ends the other cases of its
+// select.
 func endBySignal(j *job.Job, i uint32, seq uint64) WaitEnd {
 	g := j.Plan.Graph
 	name := g.Steps[i].Task

@@ -185,7 +185,8 @@ func (x *Execution) timeoutMS(name string, timeout time.Duration) int64 {
 }
 
 // decodeSignal is decode for a value that came from outside, and so says nothing about the code.
-// A signal is handed back. The function gets the error only for a reply, and below cluster version 12.
+// A signal is handed back. The function gets the error only for a reply, and below cluster version
+// 12.
 func (x *Execution) decodeSignal(e *Entry, into Decoder, cases []*apiv1.JournalCase) {
 	err := into(x.value(e))
 	if err == nil {

@@ -10,8 +10,9 @@ func (x *Execution) mayHandBack(e *Entry) bool {
 	return e.kind != kindReply && x.host().ClusterVersion() >= setAsideVersion
 }
 
-// handBack returns a signal that does not decode, and suspends the function until its wait for cases
-// ends in another way. It does not return: the failed decoding may have changed the function's variables.
+// handBack returns a signal that does not decode, and suspends the function until its wait for
+// cases ends in another way. It does not return: the failed decoding may have changed the
+// function's variables.
 func (x *Execution) handBack(e *Entry, cases []*apiv1.JournalCase, why error) {
 	if e.skippable { // the function had gone on from it before a repair
 		x.passOver(e, "cannot decode it: "+why.Error())

@@ -51,8 +51,8 @@ func (s *Set) Add(name string, t reflect.Type) {
 	s.encoded = ""
 }
 
-// severalKinds returns null for the types that decode from two kinds of JSON, of which the leader would
-// reject one.
+// severalKinds returns null for the types that decode from two kinds of JSON, of which the leader
+// would reject one.
 func severalKinds(t reflect.Type) string {
 	if t == reflect.TypeFor[json.Number]() || jsontype.IsBytes(t) {
 		return "null"

@@ -97,8 +97,8 @@ func (r *Registry) prune(open Sessions) map[unique.Handle[program]]bool {
 	return programs
 }
 
-// Doubts reports whether any worker expects another kind of JSON for a signal. It spares most signals
-// the call of Example, which examines every session.
+// Doubts reports whether any worker expects another kind of JSON for a signal. It spares most
+// signals the call of Example, which examines every session.
 func (r *Registry) Doubts(name string, value []byte) bool {
 	rejects := func(example string) bool { return signalcheck.Kinds(example, value) != nil }
 	return slices.ContainsFunc(r.index()[name], rejects)
