@@ -16,7 +16,7 @@ import (
 // Provider is the client of a payment provider. Both methods may be called again with the same key.
 type Provider interface {
 	// Charge starts a charge. The provider's callbacks have the key as their reference. If the
-	// provider declines the card at once, the error is sdk.Permanent.
+	// provider declines the card at once, the error is sdk.NoEffect.
 	Charge(ctx context.Context, key, card string) error
 	// Void cancels a charge, or refunds it if it was paid. If the provider does not know the key yet,
 	// it rejects a later charge with that key.

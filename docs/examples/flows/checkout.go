@@ -11,7 +11,7 @@ import (
 var (
 	Authorize = sdk.NewTask("checkout.authorize", func(_ context.Context, o Order) (string, error) {
 		if o.Total > 1000 {
-			return "", sdk.Permanent(errors.New("card declined"))
+			return "", sdk.NoEffect(errors.New("card declined"))
 		}
 		return "authorized", nil
 	})

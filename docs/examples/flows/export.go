@@ -38,7 +38,7 @@ var Publish = sdk.NewTask("export.publish", func(ctx context.Context, dir string
 
 // Export removes its scratch directory however the job ends.
 var Export = sdk.NewWorkflow("export", func(parent sdk.Ref[string]) sdk.Ref[string] {
-	dir := sdk.Then(parent, sdk.WithUndo(MakeDir, UndoMakeDir).With(sdk.UndoUncertain()))
+	dir := sdk.Then(parent, sdk.WithUndo(MakeDir, UndoMakeDir))
 	sdk.Finally(dir, RemoveDir)
 	return sdk.Then(dir, Publish)
 })

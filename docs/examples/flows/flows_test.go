@@ -88,7 +88,7 @@ func TestBuy_IsAllOrNothing(t *testing.T) {
 		return nil
 	}
 	Carrier = func(context.Context, string, Order) (string, error) {
-		return "", sdk.Permanent(errors.New("nobody lives there"))
+		return "", sdk.NoEffect(errors.New("nobody lives there"))
 	}
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 1)
@@ -280,7 +280,7 @@ func TestTryOrders_ReturnsTheErrorOfAFailedOrder(t *testing.T) {
 	defer func() { Carrier = carrier }()
 	Carrier = func(_ context.Context, _ string, o Order) (string, error) {
 		if o.ID == 1 {
-			return "", sdk.Permanent(errors.New("no such address"))
+			return "", sdk.NoEffect(errors.New("no such address"))
 		}
 		return "parcel", nil
 	}

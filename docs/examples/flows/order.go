@@ -18,8 +18,8 @@ type Order struct {
 
 // These functions stand in for external systems. Each takes an idempotency key, so a repeated
 // request has no further effect. Those that reverse a request also void its key: they succeed if it
-// has not arrived, and it is refused if it arrives later. Only a clear rejection is an
-// [sdk.Permanent] error, because any other may be a lost response.
+// has not arrived, and it is refused if it arrives later. Only a clean rejection is an
+// [sdk.NoEffect] error, because any other may be a lost response.
 var (
 	Bank = func(_ context.Context, key string, amount int) (charge string, err error) {
 		return "charge " + key, nil
@@ -39,7 +39,7 @@ var Charge = sdk.WithUndo(
 	sdk.NewTask("order.give-back", func(ctx context.Context, u sdk.Undo[Order, string]) (string, error) {
 		return "", Refund(ctx, u.Key)
 	}),
-).With(sdk.UndoUncertain())
+)
 
 // Take reserves an item, and its compensation restocks it.
 var Take = sdk.WithUndo(
@@ -49,7 +49,7 @@ var Take = sdk.WithUndo(
 	sdk.NewTask("order.put-back", func(ctx context.Context, u sdk.Undo[string, string]) (string, error) {
 		return "", Shelf(ctx, u.Key, u.In, false)
 	}),
-).With(sdk.UndoUncertain())
+)
 
 // Ship hands the order to the carrier, and its compensation takes it back.
 var Ship = sdk.WithUndo(
@@ -63,7 +63,7 @@ var Ship = sdk.WithUndo(
 	sdk.NewTask("order.recall", func(ctx context.Context, u sdk.Undo[Order, string]) (string, error) {
 		return "", Intercept(ctx, u.Key)
 	}),
-).With(sdk.UndoUncertain())
+)
 
 // Buy is a saga: if it cannot finish, it recalls the parcel, restocks the items and refunds the payment.
 var Buy = sdk.NewWorkflow("order", func(o sdk.Ref[Order]) sdk.Ref[string] {
@@ -79,6 +79,16 @@ var BuyNow = durable.Define("order.now", func(ctx context.Context, o Order) (str
 		return "", err
 	}
 	return durable.Call(ctx, Ship, o)
+})
+
+// Subscribe charges every month, until a charge fails or the job is canceled.
+var Subscribe = durable.Define("order.subscribe", func(ctx context.Context, o Order) (string, error) {
+	if _, err := durable.Call(ctx, Charge, o); err != nil {
+		return "", err
+	}
+	durable.Commit(ctx) // a cancellation during the month does not refund it
+	durable.Sleep(ctx, 30*24*time.Hour)
+	return "", durable.Continue(ctx, o)
 })
 
 // PayInTime gives up on a charge after a minute.

@@ -37,6 +37,25 @@ func TestSagas_RefundAChargeWhoseResponseWasLost(t *testing.T) {
 	}
 }
 
+func TestSubscribe_RefundsNoPaidMonth(t *testing.T) {
+	bank, refund := Bank, Refund
+	defer func() { Bank, Refund = bank, refund }()
+	var charges, refunds int
+	Bank = func(context.Context, string, int) (string, error) {
+		charges++
+		return "paid", nil
+	}
+	Refund = func(context.Context, string) error {
+		refunds++
+		return nil
+	}
+	inSecondMonth := sdktest.SubmitWith(sdk.JobTimeout(45 * 24 * time.Hour))
+	_, err := sdktest.Try(t, Subscribe, Order{}, sdktest.Register(Charge), inSecondMonth)
+	if !errors.Is(err, sdk.ErrJobFailed) || charges != 2 || refunds != 0 {
+		t.Errorf("got %v, %d charges and %d refunds; want a failed job, 2 and 0", err, charges, refunds)
+	}
+}
+
 func TestPayInTime_RefundsALateCharge(t *testing.T) {
 	bank, refund := Bank, Refund
 	defer func() { Bank, Refund = bank, refund }()

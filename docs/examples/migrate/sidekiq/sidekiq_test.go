@@ -210,7 +210,7 @@ func TestImportFile_CallsBack(t *testing.T) {
 		batch, err := importFile(ctx, c.Client(), "users.csv", []int{1, 2, 3, 4})
 		same(t, err, nil)
 		status, err := batch.Await(ctx)
-		same(t, err, nil)
+		same(t, errors.Is(err, sdk.ErrJobFailed), true)
 		same(t, status.State, "COMPLETE")
 		time.Sleep(time.Minute)
 		mu.Lock()

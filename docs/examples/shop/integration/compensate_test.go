@@ -22,7 +22,7 @@ func (b *bank) reverseTask() *sdk.Task[sdk.Undo[int, posting], bool] {
 
 // saga returns a task with that compensation.
 func (b *bank) saga(fn sdk.Func[int, posting]) *sdk.Task[int, posting] {
-	return sdk.WithUndo(sdk.NewTask("post", fn), b.reverseTask()).With(sdk.UndoUncertain())
+	return sdk.WithUndo(sdk.NewTask("post", fn), b.reverseTask())
 }
 
 func TestCompensate_WaitsForAnAttemptInFlight(t *testing.T) {

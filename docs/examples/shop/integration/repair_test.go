@@ -34,17 +34,18 @@ func (b *bank) postAndFail(failing *atomic.Bool, failure error) sdk.Func[int, po
 	}
 }
 
-// notRejections are handlers that commit and then fail in a way that usually means "no effect".
+// notRejections are handlers that commit and then fail without a retry, some claiming "no effect".
 func notRejections(b *bank) map[string]sdk.Func[int, posting] {
 	waitThenReject := func(wait error) sdk.Func[int, posting] {
 		return func(ctx context.Context, cents int) (posting, error) {
 			if b.records("starts_with(key, '"+sdk.Key(ctx)+"')") > 0 {
-				return posting{}, sdk.Permanent(errDeclined)
+				return posting{}, sdk.NoEffect(errDeclined)
 			}
 			return b.postAndFail(new(atomic.Bool), wait)(ctx, cents)
 		}
 	}
 	return map[string]sdk.Func[int, posting]{
+		"NoEffect":    b.postAndFail(new(atomic.Bool), sdk.NoEffect(errDeclined)),
 		"Permanent":   b.postAndFail(new(atomic.Bool), sdk.Permanent(errDeclined)),
 		"Discard":     b.postAndFail(new(atomic.Bool), sdk.Discard(errDeclined)),
 		"PermanentOn": b.postAndFail(new(atomic.Bool), errDeclined),
@@ -76,28 +77,22 @@ func TestRepair_AFailureAfterTheCommitIsCompensated(t *testing.T) {
 		b.wantBalance(0)
 		stop()
 	}
-	wantEqual(t, "reversed changes", b.reversed.Load(), 14)
+	wantEqual(t, "reversed changes", b.reversed.Load(), 17)
 }
 
-// In a function that registers compensations after their steps, the cluster lists a failed step as
-// not compensated, unless it was rejected.
-func TestRepair_AStepThatFailsAfterItsCommitIsNoRejection(t *testing.T) {
+func TestRepair_AStepThatIsRejectedAndRollsBackIsNotCompensated(t *testing.T) {
 	b := newBank(t, "pgx", "read committed")
-	handlers := notRejections(b)
-	delete(handlers, "Discard") // it ends the job without an entry for the step
-	handlers["rejected"] = func(context.Context, int) (posting, error) { return posting{}, sdk.Permanent(errDeclined) }
-	for name, handler := range handlers {
-		undo := sdk.NewTask("undo", func(context.Context, int) (int, error) { return 0, nil })
-		function := durable.Define("function", func(ctx context.Context, cents int) (posting, error) {
-			durable.CompensateWithKey(ctx, "other", undo, func(string) int { return 0 })
-			must(durable.Step(ctx, "other", func(context.Context) (int, error) { return 0, nil }))
-			return durable.Step(ctx, "post", func(ctx context.Context) (posting, error) { return handler(ctx, cents) })
-		}, permanentOnDeclined)
-		stop := b.work(function, undo)
-		got := awaitFailure(b, submit(b, function, 5)).NotCompensated
-		wantEqual(t, name+": listed as not compensated", got, name != "rejected")
-		stop()
-	}
+	reverse := sdk.NewTask("reverse-step", b.reverse)
+	function := durable.Define("function", func(ctx context.Context, cents int) (posting, error) {
+		durable.CompensateWithKey(ctx, "post", reverse, func(key string) string { return key })
+		return durable.Step(ctx, "post", func(ctx context.Context) (posting, error) {
+			return b.postThen(ctx, "post", cents, func(anyTx) error { return sdk.NoEffect(errDeclined) })
+		})
+	})
+	b.work(function, reverse)
+	wantEqual(t, "listed as not compensated", awaitFailure(b, submit(b, function, 5)).NotCompensated, false)
+	wantEqual(t, "voided records", b.records("voided > 0"), 0)
+	b.wantBalance(0)
 }
 
 func TestRepair_ANewInputNeedsTheCommitCompensated(t *testing.T) {
@@ -127,7 +122,7 @@ func TestRepair_AnErrorThatRollsBackIsARejection(t *testing.T) {
 			}
 			return nil
 		})
-		return p, sdk.Permanent(err)
+		return p, sdk.NoEffect(err)
 	})
 	b.work(post)
 	for _, cents := range []int{1, 2} {
@@ -193,8 +188,7 @@ func TestRepair_AChangedInputDoesNotGetTheOldRecord(t *testing.T) {
 
 func TestRepair_AFunctionCannotCatchAConflict(t *testing.T) {
 	b := newBank(t, "pgx", "read committed")
-	//lint:ignore SA1019 the older form must be as safe
-	function := durable.New("function", func(ctx context.Context, _ int) (posting, error) {
+	function := durable.Define("function", func(ctx context.Context, _ int) (posting, error) {
 		_, _ = durable.Step(ctx, "post", func(ctx context.Context) (int, error) {
 			rate := sdk.Info(ctx).Attempt // differs in the next attempt
 			if _, err := b.post(ctx, rate); err != nil {
@@ -205,7 +199,11 @@ func TestRepair_AFunctionCannotCatchAConflict(t *testing.T) {
 		return b.postInStep(ctx, 100)
 	}, sdk.Retry(sdk.RetryPolicy{First: time.Millisecond}))
 	b.work(function)
-	wantError(t, awaitFailure(b, submit(b, function, 0)), nil, "with another input")
+	job := submit(b, function, 0)
+	eventually(t, "the job is held", func() bool {
+		why := must(b.client.Explain(t.Context(), job.ID())).String()
+		return strings.Contains(why, "HELD") && strings.Contains(why, "with another input")
+	})
 	b.wantBalance(1)
 }
 

@@ -291,8 +291,7 @@ func TestTransact_RejectsMisuse(t *testing.T) {
 		wantError(t, b.inAttempt(misuse), sdk.ErrInvalid, want)
 	}
 
-	//lint:ignore SA1019 the older form must be as safe
-	inBody := durable.New("in-body", b.post)
+	inBody := durable.Define("in-body", b.post)
 	captured := durable.Define("captured", func(ctx context.Context, cents int) (posting, error) {
 		return durable.Step(ctx, "post", func(context.Context) (posting, error) { return b.post(ctx, cents) })
 	})

@@ -19,7 +19,7 @@ var retry = sdk.Retry(sdk.RetryPolicy{First: time.Second, MaxAttempts: 15, Crash
 
 // The shop's tasks.
 var (
-	Charge  = sdk.WithUndo(sdk.Declare[Order, Order]("shop.charge", retry), Refund).With(sdk.UndoUncertain())
+	Charge  = sdk.WithUndo(sdk.Declare[Order, Order]("shop.charge", retry), Refund)
 	Refund  = sdk.Declare[sdk.Undo[Order, Order], bool]("shop.refund", retry)
 	Ship    = sdk.Declare[Order, bool]("shop.ship", retry, sdk.Queue("warehouse"))
 	Nightly = sdk.Declare[struct{}, int]("shop.nightly")

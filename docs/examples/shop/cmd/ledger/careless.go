@@ -34,14 +34,14 @@ func (l *Ledger) carelessUnits() []sdk.Registrable {
 	})
 	reverseStep := sdk.NewTask("reverse-step", l.postCarelessly)
 	inSteps := func(ctx context.Context, e Entry) error {
+		durable.CompensateWithKey(ctx, "post", reverseStep, func(string) Entry {
+			return Entry{Account: e.Account, Cents: -e.Cents}
+		})
 		_, err := durable.Step(ctx, "post", func(ctx context.Context) (Entry, error) {
 			return l.postCarelessly(ctx, e)
 		})
-		if err == nil {
-			durable.Compensate(ctx, "post", reverseStep, Entry{Account: e.Account, Cents: -e.Cents})
-		}
 		return err
 	}
-	paired := sdk.WithUndo(post, reverse).With(sdk.UndoUncertain())
+	paired := sdk.WithUndo(post, reverse)
 	return []sdk.Registrable{transferWorkflow(paired), transferFunction(inSteps), reverseStep}
 }
