@@ -272,7 +272,7 @@ type Link[T any] struct {
 	For     string      // the person who answers; becomes Received.By
 	Asks    string      // the question; no Codec encodes it. Default: the signal's name
 	Answers []Answer[T] // 1 to 20
-	// Within is how long the link is valid. It also closes with its wait. Default: a week.
+	// Within is how long the link is valid. Default: a week.
 	Within time.Duration
 	// At is the public base URL of a node or proxy, such as https://jobs.example.org.
 	// Default: the client's first address. An embedded node without a port has none that works, so
@@ -290,9 +290,9 @@ type Answer[T any] struct {
 // without a token. Anyone who has the URL can answer. Opening it changes nothing, so it is safe to
 // send by email.
 //
-// The link closes when another link for the signal is answered, and when the job's wait for the
-// signal ends in any way. So a reminder after a timeout needs a new link. A retry that repeats the
-// wait gets the same answer again: use durable.Ask if a retry can change the question.
+// The link closes when another link for the signal is answered, or the job takes that signal. It
+// stays open after a timeout, for a reminder, and a retry that repeats the wait gets the same answer
+// again. Use durable.Ask if the question can change.
 //
 //	url, err := Approved.Link(ctx, client, job.ID(), sdk.Link[bool]{
 //		For:     "ann",

@@ -116,6 +116,13 @@ func Failure(g txn.Grant, msg string, permanent bool) *fsmpb.Command {
 	}}}
 }
 
+// Rejection is a permanent failure that states that the attempt had no effect.
+func Rejection(g txn.Grant, msg string) *fsmpb.Command {
+	c := Failure(g, msg, true)
+	c.GetFailTask().NoEffect = true
+	return c
+}
+
 func failureOf(g txn.Grant, errorType string) *fsmpb.Command {
 	c := Failure(g, "err", false)
 	c.GetFailTask().Error.Type = errorType

@@ -57,7 +57,7 @@ func TestUndecodableSignal_IsSetAside(t *testing.T) {
 	}
 }
 
-func TestLink_ClosesWithItsWait(t *testing.T) {
+func TestLink_ClosesAtAnotherAnswer(t *testing.T) {
 	within := sdk.Within(time.Minute)
 	forms := map[string]signalReceiver{
 		"Receive": durable.Define("f", func(ctx context.Context, _ string) (string, error) {
@@ -75,9 +75,14 @@ func TestLink_ClosesWithItsWait(t *testing.T) {
 	ends := map[string]func(*signalScene){
 		"another link": func(s *signalScene) { s.settle(s.answer(s.link("ann"))) },
 		"a signal":     func(s *signalScene) { s.send(planName, "ann") },
-		"a timeout":    func(*signalScene) { time.Sleep(time.Minute) },
 	}
 	for form, unit := range forms {
+		playSignals(t, form+"/a timeout leaves it open", unit, func(s *signalScene) {
+			reminded := s.link("bob")
+			time.Sleep(2 * time.Minute)
+			s.settle(s.answer(reminded))
+			s.wantResult("bob")
+		})
 		for end, endWait := range ends {
 			playSignals(t, form+"/"+end, unit, func(s *signalScene) {
 				late := s.link("bob")

@@ -51,13 +51,14 @@ func Tasks(provider Provider) (pay *sdk.Task[[]string, string], void *sdk.Task[s
 			_, err := durable.StepWith(ctx, "charge", func(ctx context.Context) (bool, error) {
 				return true, provider.Charge(ctx, key, card)
 			}, sdk.Retry(sdk.RetryPolicy{MaxAttempts: 3}), sdk.Timeout(time.Minute))
-			if err == nil {
-				outcome, err := durable.Receive(ctx, outcomeOf(key), 15*time.Minute)
-				if err == nil && outcome.Paid {
-					return outcome.Receipt, nil
-				}
+			if err != nil {
+				continue // a failed step is compensated before the next card is charged
 			}
-			// After an error or a timeout the charge may still succeed, so void it first.
+			outcome, err := durable.Receive(ctx, outcomeOf(key), 15*time.Minute)
+			if err == nil && outcome.Paid {
+				return outcome.Receipt, nil
+			}
+			// After a timeout the charge may still succeed, so void it first.
 			if _, err := durable.Call(ctx, void, key); err != nil {
 				return "", err
 			}

@@ -31,8 +31,7 @@ var (
 	Decline = sdk.NewTask("expense.decline", func(_ context.Context, r Report) (string, error) { return "declined", nil })
 )
 
-// AskAgain sends a reminder and waits another two days. The first link has closed with its wait, so
-// the reminder needs a new one.
+// AskAgain sends a reminder and waits another two days.
 var AskAgain = sdk.NewWorkflow("expense.again", func(r sdk.Ref[Report]) sdk.Ref[sdk.Received[Decision]] {
 	return sdk.AwaitSignal(sdk.Then(r, Remind), Decided, sdk.Within(48*time.Hour))
 })
@@ -48,8 +47,9 @@ var Expense = sdk.NewWorkflow("expense", func(r sdk.Ref[Report]) sdk.Ref[string]
 
 func mail(ctx context.Context, client *sdk.Client, job string, r Report) (link string, err error) {
 	return Decided.Link(ctx, client, job, sdk.Link[Decision]{
-		For:  "ann",
-		Asks: fmt.Sprintf("%s has spent %d EUR. Do we pay that?", r.Who, r.Amount),
+		For:    "ann",
+		Asks:   fmt.Sprintf("%s has spent %d EUR. Do we pay that?", r.Who, r.Amount),
+		Within: 72 * time.Hour,
 		Answers: []sdk.Answer[Decision]{
 			{Label: "Approve", Value: Decision{Yes: true}},
 			{Label: "Reject", Value: Decision{}},

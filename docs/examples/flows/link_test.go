@@ -31,7 +31,7 @@ func TestExpense_ByALink(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(20 * time.Hour)
+		time.Sleep(30 * time.Hour)
 		for range 2 { // a mail scanner opens the link, and then the approver
 			page := read(t)(browser.Get(link))
 			if !strings.Contains(page, "bob has spent 30 EUR. Do we pay that?") || !strings.Contains(page, "Approve") {

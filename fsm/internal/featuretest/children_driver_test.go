@@ -98,7 +98,7 @@ func (d *driver) finish(names ...string) {
 
 func (d *driver) fail(name string) {
 	d.T.Helper()
-	d.do(fsmtest.Failure(d.take(name), name+" broke", true))
+	d.do(fsmtest.Rejection(d.take(name), name+" broke"))
 }
 
 func (d *driver) names() string {

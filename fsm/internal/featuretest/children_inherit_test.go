@@ -66,8 +66,9 @@ func TestDerivedJobs_InheritWhatTheManualSays(t *testing.T) {
 	submit := fsmtest.With(fsmtest.Submit("a", graph, `1`), &fsmpb.JobOptions{
 		Partition: "p", Priority: 2, StartWithinMs: day, TimeoutMs: day, NoDefaults: []string{"timeout_ms"}, StartInMs: 1,
 		Unique: &fsmpb.Unique{Key: "k", OnConflict: fsmpb.Unique_WAIT},
-		Batch:  batch.Batch, Schedule: "s", TickMs: 8, ScheduleId: other[:], Headers: map[string]string{"h": "1"},
-		Parent: other[:], ParentStep: 7, ParentItem: 7, Depth: 7, WaitingSender: other[:],
+		Batch:  batch.Batch, Schedule: "s", TickMs: 8, TickZone: "+00:00[UTC]", ScheduleId: other[:],
+		Headers: map[string]string{"h": "1"},
+		Parent:  other[:], ParentStep: 7, ParentItem: 7, Depth: 7, WaitingSender: other[:],
 		Version: "v", Attributes: map[string]string{"a": "1"}, ForkOf: other[:], ForkStep: "x", CallScope: []string{"default"},
 	})
 	submit.GetSubmitJob().RetainMs, submit.GetSubmitJob().Key = day, "key"

@@ -273,7 +273,7 @@ func TestRedrive_RetriesEachTopLevelJobOnce(t *testing.T) {
 	}
 	d.wantRunning("do5")
 	d.wantState(jobA, record.JobCanceled)
-	d.wantRedrive(2, 1) // the failure of do4 was tolerated
+	d.wantRedrive(2, 0) // the failure of do4 was tolerated, so it is no dead letter
 }
 
 func TestExplain_NamesTheWorkerThatACompensationWaitsFor(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// A function whose failure an earlier run has caught stays in the list of uncompensated tasks. That
-// says nothing about the step of the same name in the current run.
+// A function whose failure an earlier run has caught says
+// nothing about the step of the same name in the current run.
 func TestRetryInput_IgnoresAFunctionThatAnEarlierRunHasCaught(t *testing.T) {
 	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Submit("a", fsmtest.Build(t, "loop", func(b *dag.Builder) {
@@ -28,6 +28,7 @@ func TestRetryInput_IgnoresAFunctionThatAnEarlierRunHasCaught(t *testing.T) {
 	d.finish("ship1")
 	d.do(journalWrite(d.running["do1"], 0, compensationEntry(t)))
 	d.fail("do1")
+	d.finish("undo")
 	d.wait(2000)
 	d.fail("ship0")
 	d.do(retryWith(jobA, "2"))

@@ -63,7 +63,7 @@ func (s *undoScenario) nextGrant(c *fsmpb.Command) txn.Grant {
 }
 
 func TestRetryInput_NeedsProofThatTheTaskHadNoEffect(t *testing.T) {
-	reject := func(g txn.Grant) *fsmpb.Command { return fsmtest.Failure(g, "no", true) }
+	reject := func(g txn.Grant) *fsmpb.Command { return fsmtest.Rejection(g, "no") }
 	withError := func(errorType, message string) func(txn.Grant) *fsmpb.Command {
 		return func(g txn.Grant) *fsmpb.Command {
 			c := fsmtest.Failure(g, message, true)
@@ -76,13 +76,13 @@ func TestRetryInput_NeedsProofThatTheTaskHadNoEffect(t *testing.T) {
 		"error":      func(g txn.Grant) *fsmpb.Command { return fsmtest.Failure(g, "connection reset", false) },
 		"release":    fsmtest.Release,
 		"limit":      func(g txn.Grant) *fsmpb.Command { return fsmtest.RateLimited(g, 10) },
-		"bad-input":  withError("*sdk.CodecError", "the input does not fit int: no"),
+		"permanent":  withError("*errors.errorString", "card declined"),
 		"timeout":    withError("*fmt.wrapError", "bank: context deadline exceeded"),
 		"bad-result": withError("*sdk.CodecError", "the result does not fit int: no"),
 	}
 	for history, clean := range map[string]bool{
 		"rejection":                         true,
-		"bad-input":                         true,
+		"permanent":                         false,
 		"rejection retry rejection":         true,
 		"bad-result":                        false,
 		"timeout":                           false,

@@ -125,7 +125,7 @@ func (s *undoScenario) revoked(g txn.Grant) bool { return s.hangs[g.Step] && g.K
 
 func (s *undoScenario) report(g txn.Grant, label string) *fsmpb.Command {
 	if s.dies[label] || (s.dies[g.Step] && g.Kind != "u") {
-		return fsmtest.Failure(g, "no", true)
+		return fsmtest.Rejection(g, "no")
 	}
 	if g.Kind == "u" {
 		return fsmtest.Complete(g, "null")

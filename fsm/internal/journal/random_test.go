@@ -339,7 +339,7 @@ func (h *history) giveUpStuck() (cmds []*fsmpb.Command) {
 		}
 		stuckSaga := j.Undo != nil && j.Undo.State == job.CompensationStuck
 		failedCompensation := !j.UndoOf.IsZero() && j.State != record.JobSuccess
-		if stuckSaga || failedCompensation {
+		if stuckSaga || failedCompensation || j.KeptForEffect {
 			cmds = append(cmds, fsmtest.Purge(id))
 		}
 	}

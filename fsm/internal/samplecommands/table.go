@@ -259,4 +259,12 @@ var Table = []Row{
 	{Golden: &fsmpb.RetryJob{Job: id, Input: []byte("1"), Step: "s", NoEffect: []string{"s"}}},
 	{Target: RunningJob, Golden: &fsmpb.CancelJob{Job: id, NoCompensation: true}},
 	{Golden: &fsmpb.FailTask{Session: 9, Fence: fence, Task: task, UnreachableMs: 20_000}},
+	{Golden: &fsmpb.FailTask{
+		Session: 1, NoEffect: true, Returned: []uint64{2}, UndecodableInput: new("m"), Error: &fsmpb.Error{Chain: id},
+	}},
+	{Golden: &fsmpb.WriteJournal{
+		Session: 1, Spent: []uint64{2}, Commit: 3, Final: []uint64{4}, UndecodableSignal: "e",
+		Records: []*fsmpb.JournalRecord{{NoEffect: true}},
+	}},
+	{Golden: submitWith(&fsmpb.JobOptions{TickZone: "+01:00[Europe/Berlin]"})},
 }

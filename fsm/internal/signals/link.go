@@ -46,7 +46,7 @@ type Link struct {
 	Question QuestionState // set by View.Link; not stored
 
 	closes   bool   // it sends a signal, and was created from meta.VersionLinksClose on
-	closedBy uint64 // why its wait has ended, as in WaitEnd.cause; 0 until then
+	closedBy uint64 // the arrival number of the signal that has closed it, or 0
 }
 
 // Offer is one possible answer to a link.
@@ -100,7 +100,7 @@ func decodeLink(b []byte) *Link {
 	return l
 }
 
-// closed reports whether the link has been answered, has outlived its wait or has expired.
+// closed reports whether the link has been answered, was overtaken by a signal or has expired.
 func (l *Link) closed(wallMS int64) bool {
 	return l.Chosen > 0 || l.closedBy != 0 || wallMS >= l.UntilMS
 }

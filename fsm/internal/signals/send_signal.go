@@ -129,7 +129,7 @@ func accept(t *txn.Tx, j *job.Job, l *bufferedSignal, force bool) *refusal.Refus
 	buffer(t, in, l.name, seq, l.encode())
 	noteAnswer(t, j, in, seq, l.through)
 	if l.through != nil { // the wait may not have begun, and must not find two answers
-		closeLinks(t, j, WaitEnd{Names: []string{l.name}, Seq: seq})
+		closeLinks(t, j, l.name, seq)
 	}
 	if q := in.find(l.name); force {
 		q.plainFrom = 0

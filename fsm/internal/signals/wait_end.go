@@ -3,7 +3,6 @@ package signals
 import (
 	"bytes"
 	"cmp"
-	"slices"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -12,9 +11,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// A link that sends a signal belongs to the wait that ends next. If it stayed open after that, a
-// second or late yes would be buffered, and approve the job's next question. A link remembers which
-// signal has closed it, because that signal may turn out not to decode.
+// A link that sends a signal closes when the job gets that signal. If it stayed open, a second yes
+// would be buffered, and approve the job's next question. It survives a timeout, because a reminder
+// points to the same link. A link remembers which signal has closed it, because that signal may turn
+// out not to decode.
 
 // noSignal stands for the arrival number when a wait ends without a signal. Real ones are greater.
 const noSignal = 1
@@ -28,13 +28,15 @@ type WaitEnd struct {
 
 func (e WaitEnd) cause() uint64 { return cmp.Or(e.Seq, noSignal) }
 
-// WaitEnded closes the links of a wait, and outdates the signals that it has overtaken.
+// WaitEnded closes the links for the signal that a wait has taken, and outdates the signals that it has overtaken.
 func WaitEnded(t *txn.Tx, j *job.Job, end WaitEnd) {
 	if len(end.Names) == 0 || !t.Since(meta.VersionLinksClose) {
 		return
 	}
 	outdate(t, j, end)
-	closeLinks(t, j, end)
+	if end.Taken != "" {
+		closeLinks(t, j, end.Taken, end.cause())
+	}
 }
 
 // endBySignal describes the delivery of a signal to step i, which also ends the other cases of its
@@ -53,8 +55,8 @@ func endBySignal(j *job.Job, i uint32, seq uint64) WaitEnd {
 	return end
 }
 
-func closeLinks(t *txn.Tx, j *job.Job, end WaitEnd) {
-	setClosedBy(t, j, 0, end.cause(), func(l *Link) bool { return slices.Contains(end.Names, l.Signal) })
+func closeLinks(t *txn.Tx, j *job.Job, signal string, seq uint64) {
+	setClosedBy(t, j, 0, seq, func(l *Link) bool { return l.Signal == signal })
 }
 
 // reopenLinks opens the links that the signal with an arrival number has closed.
