@@ -17,7 +17,7 @@ from ._async_result import AsyncResult
 from ._canvas import Signature
 from ._celery_names import ExplainsMissing, reject_options, warn_of_celery_names
 from ._client import Client
-from ._context import Permanent, RetryAfter, running
+from ._context import NoEffect, Permanent, RetryAfter, running
 from ._convert import convert
 from ._eager import EagerResult
 from ._errback import ERRBACK_WORKFLOW, Request, errback_arguments
@@ -205,7 +205,7 @@ class AppTask(ExplainsMissing, Generic[P, Returned, R]):
                 return self._parameters.decode_call(doc["args"], doc["kwargs"])
             return self._parameters.decode(doc)
         except BadArguments as e:  # every attempt would get the same input
-            raise Permanent(str(e)) from e
+            raise NoEffect(str(e)) from e
 
     def _run(self, doc: Any) -> Any:
         if (call := self._arguments(doc)) is None:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from ._errors import WaitOver
+from ._errors import JobCanceled, JobError, JobFailed, WaitOver
 from ._graph import Workflow, graph_of
 from ._job import Job
 from ._submission import Unit
@@ -41,6 +41,15 @@ def _status(b: dict[str, Any]) -> BatchStatus:
     return BatchStatus(
         b["id"], b.get("name", ""), b["state"], total, succeeded, failed, canceled, callbacks
     )
+
+
+def _unsuccessful(status: BatchStatus) -> JobError:
+    counts = f"{status.succeeded} of {status.total} jobs succeeded"
+    message = f"batch {status.id} is {status.state}: {counts}"
+    kind = JobCanceled if status.state == "CANCELED" else JobFailed
+    error = kind(status.id, {"message": message})
+    error.args = (message,)  # the usual text would call the batch a job
+    return error
 
 
 class Batch:
@@ -76,7 +85,11 @@ class Batch:
         return _status(self._client._read("GetBatch", {"id": self.id})["batch"])
 
     def wait(self, timeout: Span | None = None) -> BatchStatus:
-        """Polls until the batch has finished, in any state. Raises WaitOver at the timeout."""
+        """Polls until the batch has finished. Raises WaitOver at the timeout.
+
+        Unless all its jobs have succeeded, it raises JobFailed, or JobCanceled for a canceled
+        batch. Their `job` is the batch's ID, and `status()` has the counts.
+        """
         end = (
             float("inf")
             if timeout is None
@@ -88,6 +101,8 @@ class Batch:
                 raise WaitOver(f"batch {self.id} is still {status.state} after the timeout")
             time.sleep(max(0.0, min(pause, end - time.monotonic())))
             pause = min(2 * pause, 1.0)
+        if status.state != "SUCCESS":
+            raise _unsuccessful(status)
         return status
 
 

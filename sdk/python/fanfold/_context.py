@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import contextvars
 import logging
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from ._convert import convert, converter
-from ._errors import Error, JobCanceled, JobError, JobFailed
+from ._errors import Error, JobCanceled, JobError, JobFailed, TooLarge
 from ._values import Span, clip, document, millis, name, value_of
 
 _LINE_MAX = 4 << 10
@@ -24,6 +25,26 @@ class Permanent(Error):
     """Fails the task without further attempts."""
 
     _exhausted = False  # the task has asked for a retry, and has none left
+
+
+class NoEffect(Permanent):
+    """Like Permanent, and states that the attempt was cleanly rejected and has changed nothing.
+
+    At a task's only attempt, that skips its compensation, unless the task has saved a checkpoint.
+    """
+
+
+class _OverLimit(TooLarge, Permanent):
+    """A task's own data exceeds a fixed limit."""
+
+
+@contextlib.contextmanager
+def _permanent_if_too_large() -> Iterator[None]:
+    """Another attempt would repeat the task's effects, and then meet the same limit."""
+    try:
+        yield
+    except TooLarge as e:
+        raise _OverLimit(str(e)) from e
 
 
 class Discard(Error):
@@ -124,6 +145,8 @@ class StopSignal:
 class Host(Protocol):
     """Where a context's calls go: to the cluster, or to a test."""
 
+    stored: bool  # the task may have a checkpoint
+
     def progress(self, done: int, total: int, note: str) -> None: ...
     def log(self, level: int, text: str) -> None: ...
     def set_attributes(self, texts: dict[str, str]) -> None: ...
@@ -186,19 +209,23 @@ class Context:
         """Stores a line with the job, for `fanfold job logs`."""
         self._host.log(round((level - logging.INFO) / 10 * 4), clip(text, _LINE_MAX))
 
+    @_permanent_if_too_large()
     def attributes(self, texts: Mapping[str, str]) -> None:
         """Merges search attributes into the job's. An empty string removes one."""
         self._host.set_attributes(dict(texts))
 
+    @_permanent_if_too_large()
     def publish(self, view: str, value: Any) -> None:
         """Replaces a view of the job, which Client.views and `fanfold job view` read."""
         self._host.publish(name(view, "view"), document(value, "the view"))
 
+    @_permanent_if_too_large()
     def save(self, value: Any, hint: Any = Any) -> None:
         """Stores a checkpoint of up to 256 KiB for later attempts, and waits until it is durable.
 
-        `hint` is the value's type, if it is not plain JSON.
+        `hint` is the value's type, if it is not plain JSON. Raises Stopped if the task must stop.
         """
+        self.check()  # or the next attempt would skip the work that a caught stop has cut short
         what = "the checkpoint"
         self._host.save(document(convert(what, converter(hint).encode, value), what))
 

@@ -38,7 +38,7 @@ class Workflow:
         delay: Span | None = None,
         until: Step | None = None,
         undo: AnyTask | None = None,
-        undo_uncertain: bool = False,
+        undo_uncertain: bool | None = None,
         settled: bool = False,
     ) -> Step:
         """Runs a task once. `value` is a constant, a Step or a dict of those.
@@ -50,8 +50,9 @@ class Workflow:
         until: an ISO 8601 date to wait for, from the input or a result
         undo: the compensation. It receives {"in": ..., "out": ..., "key": ...}: this step's input,
             its result (absent if the outcome is unknown) and its idempotency key.
-        undo_uncertain: also compensate a task that ran out of attempts, or that the job continues
-            without. Leave it out where such an effect must stay, as in a quorum write.
+        undo_uncertain: whether a task that has started without succeeding is compensated too. The
+            default is True, but `settled`, `tolerate` and `need` require a choice. Pass False where
+            such an effect must stay, as in a quorum write.
         settled: catch a failure. The result is {"value": ...} or {"error": {"type", "message"}}.
         """
         declared = as_task(task)
@@ -59,7 +60,7 @@ class Workflow:
             declared._parameters.check_input(value)
         elif declared._parameters:
             value = declared._parameters.encode_value(value, steps=True)
-        options = _flags(settled=settled, undo_uncertain=undo_uncertain)
+        options = _flags(settled=settled) | _uncertain(undo, undo_uncertain, continues=settled)
         if delay is not None:
             options["delay_ms"] = millis(delay, "delay")
         more = _compensation(undo)
@@ -80,7 +81,7 @@ class Workflow:
         tolerate: int = 0,
         need: int | None = None,
         undo: AnyTask | None = None,
-        undo_uncertain: bool = False,
+        undo_uncertain: bool | None = None,
         settled: bool = False,
         run_all: bool = False,
     ) -> Step:
@@ -98,7 +99,8 @@ class Workflow:
             for item in item_types(items._type):
                 parameters.check_input(Step(items._expr, self, item))
         options = _parallel(max_parallel) | _flags(settled=settled, run_all=run_all)
-        options |= _flags(undo_uncertain=undo_uncertain)
+        continues = settled or tolerate != 0 or need is not None
+        options |= _uncertain(undo, undo_uncertain, continues)
         if tolerate:
             options["tolerate"] = count(tolerate, 0, 1 << 40, "tolerate")
         if need is not None:
@@ -294,6 +296,16 @@ def _flags(**flags: bool) -> dict[str, Any]:
 
 def _parallel(limit: int | None) -> dict[str, Any]:
     return {} if limit is None else {"max_parallel": count(limit, 1, 10_000, "max_parallel")}
+
+
+def _uncertain(undo: AnyTask | None, chosen: bool | None, continues: bool) -> dict[str, Any]:
+    """The flag undo_uncertain. If the job continues without a task, either value can be right."""
+    if undo is not None and chosen is None and continues:
+        raise Invalid(
+            "with settled, tolerate or need, the job continues without a task that may have had "
+            "its effect: pass undo_uncertain=True to compensate that task, or False to keep it"
+        )
+    return _flags(undo_uncertain=undo is not None if chosen is None else chosen)
 
 
 def _compensation(task: AnyTask | None) -> dict[str, Any]:

@@ -102,7 +102,7 @@ class _ClusterHost:
         self._client, self._message, self._session, self._emit = client, message, session, emit
         self._stop = stop
         self._saves = itertools.count(1)
-        self._stored: bool = message.get("saved", False)  # the cluster may have a checkpoint
+        self.stored: bool = message.get("saved", False)  # the cluster may have a checkpoint
 
     def progress(self, done: int, total: int, note: str) -> None:
         self._emit(("progress", done, total, note))
@@ -117,14 +117,14 @@ class _ClusterHost:
         self._call("TellJob", fence=self._message["fence"], show=view, value=base(doc))
 
     def save(self, doc: bytes) -> None:
-        fence, self._stored = self._message["fence"], True
+        fence, self.stored = self._message["fence"], True
         index, pos = fence.get("index", 0), fence.get("pos", 0)
         self._call(
             "SaveTask", fence_index=index, fence_pos=pos, seq=next(self._saves), data=base(doc)
         )
 
     def load(self) -> bytes | None:
-        if not self._stored:
+        if not self.stored:
             return None
         m = self._message
         ask = {"id": m["job"], "step": m["step"], "shard": m["task"].get("shard", 0)}

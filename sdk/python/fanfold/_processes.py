@@ -96,7 +96,7 @@ class ProcessPool:
     def kill(self, attempt: Attempt) -> bool:
         for p in self._processes:
             if p.attempt is attempt:
-                cause = attempt.stop.cause
+                cause = attempt.stop.cause or "draining"  # an at-most-once task gets no stop
                 if cause != "timeout" and not p.killed:  # it will not return, so cannot warn itself
                     hint = advice(self._runner.strict_stops)
                     _log.warning("killing %s, which has not stopped (%s)%s", attempt, cause, hint)

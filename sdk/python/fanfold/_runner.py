@@ -15,7 +15,7 @@ from typing import Any
 
 from ._caught_stop import warn_of_caught_stop
 from ._client import Client
-from ._context import Context, Discard, Permanent, running
+from ._context import Context, Discard, NoEffect, Permanent, running
 from ._errors import Error, Invalid, Unavailable
 from ._event_loop import Scope
 from ._expiry import retry_has_expired
@@ -102,6 +102,7 @@ class Runner:
                 if inspect.iscoroutine(result):
                     result = caller.wait(self._await(result, context))
                 doc = _document(result)
+            _discard_if_stopped(context)
             return self._succeeded(doc, context)
         except BaseException as e:  # even SystemExit ends the attempt, not the worker
             return self._failed(e, context)
@@ -125,9 +126,14 @@ class Runner:
                 for hook in self.hooks._around:
                     hooks.enter_context(hook(context))
                 doc = _document(await self._await(function(value), context))
+            _discard_if_stopped(context)
             if len(doc) <= INLINE_MAX:
                 return self._succeeded(doc, context)
-            return await asyncio.to_thread(self._succeeded, doc, context)
+            upload = asyncio.ensure_future(asyncio.to_thread(self._succeeded, doc, context))
+            while not upload.done():
+                with contextlib.suppress(asyncio.CancelledError):  # the work is finished
+                    await asyncio.shield(upload)
+            return upload.result()
         except BaseException as e:
             return await asyncio.to_thread(self._failed, e, context)
         finally:
@@ -172,13 +178,10 @@ class Runner:
             typed = self.tasks[message["kind"]]._parameters is not None
             return exact_value_of(doc) if typed else value_of(doc)
         except Invalid as e:
-            raise Permanent(str(e)) from None
+            raise NoEffect(str(e)) from None
 
     def _succeeded(self, doc: bytes, context: Context) -> Outcome:
         stop = context._stop
-        if stop.raised and stop.cause != "timeout":
-            warn_of_caught_stop(context, None)
-            return RELEASE  # the task has caught its interruption, so its work is not finished
         warning = _UploadWarning(context.job)
         token = on_retry.set(warning.failed)
         uploading = uploading_result.set(lambda: stop.cause != "canceled")
@@ -223,8 +226,10 @@ class Runner:
             except Exception:
                 _log.exception("could not apply the retry policy of task %s", context.task)
         outcome = failure(e, timeout=timeout, permanent=permanent or exhausted, discard=discard)
+        if isinstance(e, NoEffect) and not context._host.stored:  # a checkpoint records an effect
+            outcome["failure"]["no_effect"] = True
         if exhausted and not discard:
-            # Without the limit, the cluster would take the error for a rejection without an effect.
+            # Without the limit, a cluster below version 12 would take the error for a rejection.
             outcome["failure"]["max_attempts"] = 1
         return outcome
 
@@ -252,6 +257,14 @@ class Runner:
         return {
             (s["name"], s.get("task", "")): s.get("options", {}).get("retry", {}) for s in steps
         }
+
+
+def _discard_if_stopped(context: Context) -> None:
+    """Raises the stop that a task has seen before it returned, since its work may be unfinished."""
+    stop = context._stop
+    if stop.raised or (stop.seen and stop.cause != "canceled"):
+        warn_of_caught_stop(context, None)
+        raise stop.error()
 
 
 def _package(task: Task[Any, Any]) -> str:

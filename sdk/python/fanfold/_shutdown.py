@@ -17,6 +17,7 @@ from ._wire import Nodes
 _log = logging.getLogger("fanfold")
 
 _WARN_AFTER = 2.0  # before a drain says what it waits for
+_STOP_MARGIN = 5.0  # between the request to stop and the end of a shutdown
 _LAST_CHANCE = 1.0  # between the exception and the kill at the end of a shutdown
 _ANSWER_WAIT = 2.0  # without an answer to the goodbye, the session expires
 _LATE_ANSWER_WAIT = 15.0  # for the report of a task that has outlasted the shutdown
@@ -41,7 +42,7 @@ class Shutdown:
                 _describe(list(work.attempts.values())) or "the cluster to answer its reports",
                 period,
             )
-        self._wait(self._quiet, began + period / 2)
+        self._wait(self._quiet, began + max(period / 2, period - _STOP_MARGIN))
         self._stop_all(last=False)
         self._wait(self._quiet, began + period - min(_LAST_CHANCE, period / 4))
         self._stop_all(last=True)
@@ -70,7 +71,7 @@ class Shutdown:
         cause = "lost" if self._connection.error else "draining"
         with self._work.lock:
             for a in list(self._work.attempts.values()):
-                if last or not a.at_most_once:  # stopping that one early would only make it fail
+                if cause == "lost" or not a.at_most_once:  # a stop would only make that one fail
                     self._work.stop(a, cause, interrupt=last)
 
     def _linger(self) -> None:

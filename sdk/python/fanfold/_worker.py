@@ -53,7 +53,8 @@ class Worker:
     kill_after: how long an interrupted task may continue before its process is killed
     exit_when_stuck: raise from run() if every slot is held by a thread that does not stop
     lease: how long after the last heartbeat the worker's tasks are given to others
-    drain: the shutdown period. Tasks are asked to stop at half of it, and released at its end.
+    drain: the shutdown period. Tasks are asked to stop 5 s before its end, but not before half
+        of it, and are released at its end.
         A thread whose task must not overlap keeps its lease until it returns or the process ends.
     version: the worker version, for pinned jobs
     strict_stops: as in App

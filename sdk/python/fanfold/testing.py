@@ -43,6 +43,8 @@ class Recording:
 
 
 class _Recorder:
+    stored = False
+
     def __init__(self, recording: Recording) -> None:
         self._to = recording
 

@@ -10,6 +10,7 @@ from fanfold import (
     Debounce,
     Exists,
     Invalid,
+    JobCanceled,
     JobFailed,
     KeepLatest,
     Limit,
@@ -45,7 +46,12 @@ def test_batches(fanfold_worker, fanfold_client):
     assert (status.state, status.succeeded, list(status.callbacks)) == ("SUCCESS", 3, ["success"])
     with pytest.raises(KeyError), fanfold_client.batches.create() as batch:
         raise KeyError
-    assert batch.wait(60).state == "CANCELED"
+    with pytest.raises(JobCanceled):
+        batch.wait(60)
+    with fanfold_client.batches.create() as batch:
+        batch.submit(add.name, {"unknown": 1})
+    with pytest.raises(JobFailed, match="0 of 1 jobs succeeded"):
+        batch.wait(60)
 
 
 def test_unique_jobs(fanfold_client):

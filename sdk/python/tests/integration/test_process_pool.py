@@ -62,7 +62,7 @@ def test_holding_the_gil_keeps_the_lease(start_worker, fanfold_client):
 def test_a_timeout_raises_and_then_kills(start_worker):
     start_worker("-c", "1")
     assert sample.add.delay(1).get(60) == 11
-    assert sample.soft.delay().get(60) == "timeout"
+    assert failure(sample.soft.delay()).message.endswith("timeout")  # although it has returned
     assert failure(sample.hard.delay()).type == "fanfold.Timeout"
     assert failure(sample.never.delay()).message.endswith("timeout")
     assert sample.later.delay(7).get(60) == 7

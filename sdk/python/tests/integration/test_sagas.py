@@ -1,12 +1,25 @@
 """Which failures of a Python task count as rejections, and so are not compensated."""
 
+import json
+
 import pytest
 
-from fanfold import JobFailed, Permanent, Worker, Workflow, task
+from fanfold import Invalid, JobFailed, NoEffect, Permanent, Worker, Workflow, current, task
 from fanfold.testing import running_worker
 
+FAILURES = [
+    "declined",
+    "undecoded",
+    "saved",
+    "permanent",
+    "listed",
+    "lost",
+    "retried",
+    "unstorable",
+]
 
-@pytest.mark.parametrize("how", ["declined", "listed", "lost", "retried", "unstorable"])
+
+@pytest.mark.parametrize("how", FAILURES)
 def test_only_a_rejection_is_not_compensated(fanfold_client, new_app, how):
     refunded = []
 
@@ -16,15 +29,34 @@ def test_only_a_rejection_is_not_compensated(fanfold_client, new_app, how):
             self.retry()
         if how == "unstorable":
             return object()
-        raise {"declined": Permanent, "listed": KeyError, "lost": ConnectionError}[how](how)
+        if how == "saved":
+            current().save("reserved")
+        errors = {"permanent": Permanent, "listed": KeyError, "lost": ConnectionError}
+        raise errors.get(how, NoEffect)(how)
 
     @task()
     def refund(undo):
         refunded.append(undo["key"])
 
     flow = Workflow("order")
-    flow.step(charge, flow.input, undo=refund, undo_uncertain=True)
+    flow.step(charge, flow.input, undo=refund)
     worker = Worker(fanfold_client, [charge.definition, refund])
     with running_worker(worker), pytest.raises(JobFailed):
-        fanfold_client.submit(flow, {}).result(60)
-    assert len(refunded) == (0 if how in ("declined", "listed") else 1)
+        fanfold_client.submit(flow, {"unknown": 1} if how == "undecoded" else {}).result(60)
+    assert len(refunded) == (0 if how in ("declined", "undecoded") else 1)
+
+
+@pytest.mark.parametrize(
+    ("kind", "option"),
+    [("step", "settled"), ("map", "settled"), ("map", "tolerate"), ("map", "need")],
+)
+def test_a_job_that_continues_without_a_task_needs_a_choice(kind, option):
+    flow = Workflow("order")
+    add = getattr(flow, kind)
+    with pytest.raises(Invalid, match="undo_uncertain"):
+        add("charge", flow.input, undo="refund", **{option: 1})
+    add("charge", flow.input, undo="refund", undo_uncertain=True, **{option: 1})
+    add("charge", flow.input, undo="refund", undo_uncertain=False, **{option: 1})
+    add("charge", flow.input, **{option: 1})
+    steps = json.loads(flow._graph())["steps"]
+    assert ["undo_uncertain" in step["options"] for step in steps] == [True, False, False]

@@ -1,11 +1,13 @@
 """A catch-all handler meets a termination or a deploy."""
 
 import pickle
+import threading
 
 import pytest
 
-from fanfold import App, Error, Stopped, current
-from fanfold.testing import task_context
+from fanfold import App, Error, JobFailed, Retry, Stopped, TooLarge, Worker, current, task
+from fanfold._runner import Runner
+from fanfold.testing import running_worker, task_context
 
 MAILING = """
 from fanfold import App, Stopped, current
@@ -66,3 +68,65 @@ def test_only_a_timeout_stays_an_error(cause):
     stop = pickle.loads(pickle.dumps(raised.value))
     assert isinstance(stop, Exception) == isinstance(stop, Error) == (cause == "timeout")
     assert (stop.cause, stop.code, str(stop)) == (cause, "", f"the task has to end: {cause}")
+
+
+def test_a_checkpoint_is_not_saved_after_a_stop():
+    with task_context(checkpoint=1) as recording, pytest.raises(Stopped):
+        recording.stop("draining")
+        current().save(2)
+    assert recording.checkpoint == 1
+
+
+def test_a_task_that_reads_its_stop_and_returns_is_released(fanfold_client, eventually):
+    started = threading.Event()
+
+    @task()
+    def mail(_):
+        started.set()
+        eventually(lambda: current().stopped)
+        return "some"
+
+    with running_worker(Worker(fanfold_client, [mail], drain=1)):
+        job = fanfold_client.submit(mail)
+        assert started.wait(60)
+    attempts = fanfold_client.call("ListAttempts", {"id": job.id})["attempts"]
+    assert [a["state"] for a in attempts] == ["RELEASED"]
+
+
+def test_a_stop_during_an_upload_changes_nothing(fanfold_client, eventually, monkeypatch):
+    upload = Runner._succeeded
+
+    def late_upload(runner, doc, context):
+        eventually(lambda: context._stop.raised)
+        return upload(runner, doc, context)
+
+    @task(timeout=0.5, retry=Retry(attempts=1))
+    async def export(_):
+        return "x" * 300_000
+
+    monkeypatch.setattr(Runner, "_succeeded", late_upload)
+    with running_worker(Worker(fanfold_client, [export])):
+        assert len(fanfold_client.submit(export).result(60)) == 300_000
+
+
+@pytest.mark.parametrize("data", ["checkpoint", "view", "attributes"])
+def test_data_above_a_limit_ends_the_retries(fanfold_client, data):
+    errors = []
+
+    @task(retry=Retry(attempts=2, first=0.001))
+    def store(_):
+        large = "x" * 300_000
+        try:
+            if data == "checkpoint":
+                current().save(large)
+            elif data == "view":
+                current().publish("v", large)
+            else:
+                current().attributes({"a": large})
+        except TooLarge as e:
+            errors.append(e)
+            raise
+
+    with running_worker(Worker(fanfold_client, [store])), pytest.raises(JobFailed):
+        fanfold_client.submit(store).result(60)
+    assert len(errors) == 1

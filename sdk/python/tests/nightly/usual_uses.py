@@ -283,7 +283,8 @@ def retry_backoff_without_autoretry(t):
 
 @case
 def soft_time_limit_in_a_group(t):
-    return group(tidy.s() for _ in range(3))().get(timeout=60)
+    results = group(tidy.s() for _ in range(3))().get(timeout=60, propagate=False)
+    return results.count("partial")
 
 
 @case
