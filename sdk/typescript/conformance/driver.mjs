@@ -3,7 +3,7 @@ import { appendFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Fanfold, JobFailed, Permanent, RetryAfter } from "fanfold";
+import { Fanfold, JobFailed, NoEffect, Permanent, RetryAfter } from "fanfold";
 
 const { CONFORMANCE_NAMESPACE, CONFORMANCE_PREFIX, CONFORMANCE_DIR, CONFORMANCE_LEASE_MS, CONFORMANCE_DRAIN_MS } = process.env;
 const ff = new Fanfold({ namespace: CONFORMANCE_NAMESPACE, timeout: "60s" });
@@ -61,9 +61,11 @@ function work() {
     fail: ({ n, text }, { attempt }) => (attempt <= n ? raise(new Error(text)) : attempt),
     later: ({ n, text }) => raise(new RetryAfter(n, text)),
     permanent: ({ text }) => raise(new Permanent(text)),
+    noEffect: ({ text }) => raise(new NoEffect(text)),
     declared: ({ n }) => raise(Object.assign(new Error("declined"), { fanfoldCode: "card_declined", details: { limit: n } })),
     odd: ({ n }) => (n < misdeeds.length ? misdeeds[n]() : "none"),
     hold: ({ id }, { signal }) => hold(id, signal),
+    swallow: ({ id }, { signal }) => hold(id, signal).catch(() => id),
     ignore: ({ id }) => hold(id),
     block({ id, n }) {
       blockFor(n);

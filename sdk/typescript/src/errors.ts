@@ -90,6 +90,14 @@ export class Permanent extends Error {
   override name = "Permanent";
 }
 
+/**
+ * Like Permanent, and states that the attempt was cleanly rejected and has changed nothing. At a
+ * task's only attempt, that skips its compensation.
+ */
+export class NoEffect extends Permanent {
+  override name = "NoEffect";
+}
+
 /** Throw it in a handler to fail the attempt, and to replace the backoff with `delay`. */
 export class RetryAfter extends Error {
   override name = "RetryAfter";

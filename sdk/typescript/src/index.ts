@@ -4,7 +4,8 @@
 export { type ClientOptions, Fanfold } from "./client";
 export type { Duration } from "./duration";
 export {
-  BulkError, FanfoldError, JobCanceled, JobFailed, Permanent, RateLimited, RetryAfter, Snooze, type StopKind, Stopped, type TaskError,
+  BulkError, FanfoldError, JobCanceled, JobFailed, NoEffect, Permanent, RateLimited, RetryAfter, Snooze,
+  type StopKind, Stopped, type TaskError,
 } from "./errors";
 export type { Arg, Ref } from "./graph";
 export type { Job, JobStatus, LogLine, StepStatus } from "./job";

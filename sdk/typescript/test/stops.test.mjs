@@ -2,8 +2,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
-import { gate, startNode, startRelay, until, unusedAddress } from "./cluster.mjs";
+import { startNode, startRelay, until, unusedAddress } from "./cluster.mjs";
 
 const node = await startNode({ advertise: await unusedAddress() });
 
@@ -24,28 +23,6 @@ test("a worker outlasts a proxy's 404 at startup, and gives way to its replaceme
   assert.equal(await (await task.add()).result(), 1);
   work([task]);
   await first.ended;
-});
-
-test("a shutdown that a handler swallows is a warning, and one that it throws again requeues", async (t) => {
-  for (const rethrows of [false, true]) {
-    const { ff, work, outcomes } = node.client(t);
-    const started = gate();
-    const warnings = [];
-    const task = ff.task("t", async (_, { signal }) => {
-      started.open();
-      try {
-        await sleep(600_000, null, { signal });
-      } catch {
-        if (rethrows) signal.throwIfAborted();
-      }
-    });
-    const worker = work([task]).on("warning", (text) => warnings.push(text));
-    const job = await task.add();
-    await started;
-    await worker.close({ drain: "4s" });
-    assert.deepEqual(await outcomes(job), [rethrows ? "RELEASED" : "SUCCESS"]);
-    assert.equal(warnings.some((text) => text.includes(`${job.id} has returned after`)), !rethrows);
-  }
 });
 
 test("a window that is too large comes with advice", async (t) => {

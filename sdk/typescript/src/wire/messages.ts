@@ -57,7 +57,7 @@ export const Hello = message({
 });
 export const Failure = message({
   error: [1, TaskError], permanent: [2, bool], retryAfterMs: [3, uint], snooze: [4, bool], rateLimitedMs: [25, uint],
-  timeout: [36, bool], stuck: [37, bool],
+  timeout: [36, bool], stuck: [37, bool], noEffect: [41, bool],
 });
 export const Report = message({
   fence: [1, opaque], task: [2, opaque], result: [3, Value], failure: [4, Failure], release: [5, bool], leaseLost: [6, bool],

@@ -70,9 +70,9 @@ export class Attempt implements Context {
     return attempt.#ended;
   }
 
-  /** Returns why the handler was told to stop, without counting as a use of its signal. */
+  /** Returns why the handler was told to stop. The caller throws that, so it counts as a use of the signal. */
   static stopReason(attempt: Attempt): Stopped | undefined {
-    return attempt.#stopped;
+    return attempt.#stopped && (attempt.signal.reason as Stopped);
   }
 
   /** Reports whether the handler has asked for its signal. */

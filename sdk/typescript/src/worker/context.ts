@@ -16,7 +16,7 @@ export interface Context {
   /** The fencing token, which increases with every attempt. */
   readonly fence: bigint;
   readonly headers: Readonly<Record<string, string>>;
-  /** Its `reason` is a `Stopped`. Stop by throwing: a handler that returns has succeeded. */
+  /** Its `reason` is a `Stopped`. A handler that has read it cannot succeed once it is aborted. */
   readonly signal: AbortSignal;
   /** Reports progress, and counts as a heartbeat. It can be called at any rate. */
   readonly progress: (done: number, total?: number, note?: string) => void;

@@ -1,7 +1,7 @@
 // Turns whatever a handler throws into a report. Nothing here may throw: an attempt that is not
 // reported would hold its lease forever.
 import { inspect } from "node:util";
-import { Permanent, RateLimited, RetryAfter, Snooze } from "../errors";
+import { NoEffect, Permanent, RateLimited, RetryAfter, Snooze } from "../errors";
 import { clip, exceeds, stringify } from "../values";
 import type { Failure } from "../wire/messages";
 
@@ -73,7 +73,7 @@ function typeOf(thrown: unknown): string {
 }
 
 function directiveOf(thrown: unknown): Failure {
-  if (thrown instanceof Permanent) return { permanent: true };
+  if (thrown instanceof Permanent) return { permanent: true, noEffect: thrown instanceof NoEffect };
   if (!(thrown instanceof RetryAfter)) return {};
   const delay = Number.isSafeInteger(thrown.delay) ? Math.max(1, thrown.delay) : 1;
   return thrown instanceof RateLimited ? { rateLimitedMs: delay } : { retryAfterMs: delay, snooze: thrown instanceof Snooze };

@@ -1,6 +1,6 @@
 // Runs handlers in the application's thread, each in a slot of its queue.
 import { after, now } from "../duration";
-import { type StopKind, Stopped } from "../errors";
+import { NoEffect, type StopKind, Stopped } from "../errors";
 import type { Handler } from "../task";
 import { parse, stringify } from "../values";
 import type { Assignment, Failure } from "../wire/messages";
@@ -122,6 +122,9 @@ export class Runner {
     let returned = false;
     try {
       value = await call;
+      // A handler that knows its signal may have caught the abort, and skipped the rest of its work.
+      const reason = Attempt.hasSignal(attempt) ? Attempt.stopReason(attempt) : undefined;
+      if (reason && reason.kind !== "canceled") throw reason;
       returned = true;
       outcome = stringify(value, "the result");
     } catch (thrown) {
@@ -132,7 +135,6 @@ export class Runner {
     watch?.cancel();
     cancelHard?.();
     const stopped = Attempt.end(attempt);
-    if (returned && stopped && Attempt.hasSignal(attempt)) this.#warnOfSwallowedStop(attempt, stopped);
     if (watch?.stuck) {
       lane.stuck--;
       outcome = { failure: timeoutFailure((value = timedOut(timeoutMs))) };
@@ -149,21 +151,10 @@ export class Runner {
     this.#vacate(running);
   }
 
-  /** JavaScript has no error that passes a `catch`, so the worker cannot tell this from finished work. */
-  #warnOfSwallowedStop({ task, job }: Attempt, { kind }: Stopped): void {
-    if (kind === "timeout") return;
-    const outcome = kind === "shutdown" ? ", and counts as succeeded" : "";
-    this.host.warn(
-      `task ${task} of job ${job} has returned after its signal was aborted (${kind})${outcome}: ` +
-        "if it catches errors, begin each catch block with signal.throwIfAborted()",
-      kind === "shutdown", // these are the jobs to check, and there is at most one for each slot
-    );
-  }
-
   /** Never throws, so that a slot is not freed while its lane is starting handlers. */
   #call(assignment: Assignment, context: Attempt): unknown {
     try {
-      context.input = parse(assignment.input);
+      context.input = decodeInput(assignment.input);
       assignment.input = "";
       return currentAttempt.run(context, this.handlers.get(assignment.kind)!, context.input, context);
     } catch (thrown) {
@@ -189,6 +180,15 @@ export class Runner {
       }, false),
     };
     return watch;
+  }
+}
+
+/** The handler is not called, and every attempt would get the same input. */
+function decodeInput(json: string): unknown {
+  try {
+    return parse(json);
+  } catch (cause) {
+    throw new NoEffect(`the input cannot be decoded: ${(cause as Error).message}`, { cause });
   }
 }
 

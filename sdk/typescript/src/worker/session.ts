@@ -17,6 +17,9 @@ const updateInterval = 250;
 /** How long a drain waits before it says for what. */
 const drainWarning = 2000;
 
+/** How long before the end of a drain its handlers are stopped. */
+const stopMargin = 5000;
+
 /** An attempt that has not been reported. */
 interface Lease extends Place {
   ticket: Ticket;
@@ -309,10 +312,8 @@ export class Session {
       const what = describe([...this.#byTicket.values()]) || "the cluster to answer its reports";
       this.post(["warn", `the shutdown waits for ${what}: the grace period of its supervisor must exceed the drain of ${limit} ms`]);
     });
-    // Stopping an at-most-once task early would only make it fail.
-    after(limit / 2, () => this.#stopForShutdown((lease) => !lease.atMostOnce));
+    after(Math.max(limit / 2, limit - stopMargin), () => this.#stopForShutdown());
     after(limit, () => {
-      this.#stopForShutdown((lease) => lease.atMostOnce);
       const released = [...this.#byTicket.values()].filter((lease) => !this.#keeps(lease));
       const count = released.filter((lease) => !lease.revoked).length;
       if (count > 0) this.post(["warn", `the shutdown is requeuing ${count} tasks whose handlers are still running`]);
@@ -323,8 +324,11 @@ export class Session {
     this.#wake();
   }
 
-  #stopForShutdown(chosen: (lease: Lease) => boolean): void {
-    for (const { ticket } of [...this.#byTicket.values()].filter(chosen)) this.post(["stop", ticket, "shutdown", "the worker is shutting down", false]);
+  /** Stopping an at-most-once task would only make it fail. */
+  #stopForShutdown(): void {
+    for (const { ticket, atMostOnce } of this.#byTicket.values()) {
+      if (!atMostOnce) this.post(["stop", ticket, "shutdown", "the worker is shutting down", false]);
+    }
   }
 
   /** The process may live on after `close`, so a release would start a second copy beside the handler. */

@@ -145,9 +145,9 @@ export class Worker extends EventEmitter<WorkerEvents> {
   }
 
   /**
-   * Shuts down gracefully. Running handlers continue, and their signals are aborted halfway through
-   * `drain` (25 s by default). Tasks that then throw, or are still running at its end, are requeued
-   * without using up an attempt.
+   * Shuts down gracefully. Running handlers continue for `drain` (25 s by default). Except with
+   * `atMostOnce`, their signals are aborted 5 s before its end, but not before half of it. Tasks that
+   * are stopped, or are still running at its end, are requeued without using up an attempt.
    *
    * A task under a concurrency limit, a unique key, a compensation or `atMostOnce` is not requeued
    * while its handler runs. It keeps its lease until the handler returns or the process ends.
