@@ -55,17 +55,29 @@ class ResultTest < FanfoldTest
     with_worker { assert_equal 2, result_of(PatientJob.perform_later) }
   end
 
-  def test_a_rescued_stop_warns
-    { StandardError => "release", Exception => "result" }.each do |rescued, outcome|
-      handler = lambda do |_, attempt|
-        attempt.stop(:shutdown)
-        attempt.check!
-      rescue rescued
-        nil
-      end
-      assert_includes JSON.parse(Fanfold::Attempt.new({ "task" => "t" }, "1").run("t" => handler)), outcome
-      assert_equal rescued == Exception, @log.string.include?("has rescued Fanfold::Stopped")
+  class CatchAllJob < ActiveJob::Base
+    retry_on Exception, wait: 0
+    after_enqueue { File.write("notes", "enqueued") }
+
+    def perform
+      Fanfold.current.stop(:shutdown)
+      Fanfold.current.check!
     end
+  end
+
+  def report_of(input)
+    attempt = Fanfold::Attempt.new({ "task" => "t", "input" => input }, "1")
+    JSON.parse(attempt.run("t" => ActiveJob::QueueAdapters::FanfoldAdapter))
+  end
+
+  def test_retry_on_does_not_copy_a_stopped_job
+    use_own_namespace
+    assert report_of(CatchAllJob.new.serialize)["release"]
+    assert_empty notes
+  end
+
+  def test_an_input_that_is_no_job_has_no_effect
+    [5, {}, { "job_class" => "String" }].each { |input| assert report_of(input).dig("error", "noEffect") }
   end
 
   def test_odd_progress_is_made_valid

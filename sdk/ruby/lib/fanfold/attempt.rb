@@ -4,7 +4,8 @@ module Fanfold
   # One run of a handler. Ruby cannot interrupt a thread safely, so a long handler calls check!.
   class Attempt
     MAX_COUNT = 1 << 53
-    private_constant :MAX_COUNT
+    CLOCK_LAG = 1 # a timeout begins a little earlier for the cluster, in seconds
+    private_constant :MAX_COUNT, :CLOCK_LAG
 
     attr_reader :session, :deadline, :latest_progress # :nodoc:
     # The earliest time at which its lease, and so its hard timeout, may have begun.
@@ -30,7 +31,7 @@ module Fanfold
 
     # Whether the handler should save its progress for another worker, which is so from the start of
     # a shutdown. It is false for a canceled or lost job, which that would revive or duplicate.
-    def draining? = stopped ? stopped == :shutdown : @draining&.call == true
+    def draining? = stop_reason ? stop_reason == :shutdown : @draining&.call == true
 
     # How long it has been waiting for a thread.
     def waiting_for = @received&.then { |time| Fanfold.now - time } || 0
@@ -38,18 +39,22 @@ module Fanfold
     # The idempotency key, which is the same in every attempt.
     def key = @task["key"]
 
-    # Why the attempt should end: :timeout, :canceled, :shutdown, :lost, or nil.
-    def stopped = Fanfold.now >= @deadline ? :timeout : @stopped
+    # Why the attempt should end: :timeout, :canceled, :shutdown, :lost, or nil. A handler that has
+    # learned of a timeout, a shutdown or a lost lease cannot succeed.
+    def stopped = stop_reason.tap { |reason| @seen ||= reason }
+
+    # The cluster also cancels an attempt at its timeout, but then still accepts a result.
+    def revoked? = stop_reason == :canceled && Fanfold.now < @deadline - CLOCK_LAG # :nodoc:
+
+    # Whether the handler has seen a stop, and so may have skipped the rest of its work.
+    def interrupted? = !@seen.nil? && !revoked? # :nodoc:
 
     def stop(reason)
       @stopped = reason if @stopped.nil?
     end
 
     def check!
-      return unless stopped
-
-      @raised = stopped
-      raise Stopped, @raised.to_s
+      raise Stopped, stopped.to_s if stopped
     end
 
     # Reports progress. It may be called at any rate: the worker sends the latest once a second.
@@ -70,7 +75,7 @@ module Fanfold
       @received = nil
       check!
       result = handlers.fetch(@task["task"]).call(@task["input"], self)
-      warn_of_rescued_stop if @raised && @raised != :timeout
+      check! if interrupted?
       %({"lease":"#{lease}","result":#{encode(result)}})
     rescue Exception => e # rubocop:disable Lint/RescueException -- LoadError and SystemExit are failures too
       JSON.generate({ lease:, **outcome_of(e) })
@@ -80,14 +85,10 @@ module Fanfold
 
     private
 
+    def stop_reason = Fanfold.now >= @deadline ? :timeout : @stopped
+
     # A percentage of nothing is NaN, which must not fail the job.
     def count(number) = number.to_f.nan? ? 0 : number.to_f.clamp(0, MAX_COUNT).round
-
-    def warn_of_rescued_stop
-      outcome = ", and counts as succeeded" if @raised == :shutdown
-      Fanfold.log("job #{job} has rescued Fanfold::Stopped (#{@raised}) without raising it again#{outcome}: " \
-                  "in rescue, retry_on and discard_on, name StandardError instead of Exception")
-    end
 
     # The work is done, and another attempt would only repeat it.
     def encode(result)
@@ -97,7 +98,7 @@ module Fanfold
     end
 
     def outcome_of(error)
-      if error.is_a?(Stopped) && stopped
+      if error.is_a?(Stopped) ? stopped : interrupted? && !error.is_a?(Permanent)
         return { release: true, leaseLost: stopped == :lost } unless stopped == :timeout
 
         return { error: { type: "fanfold.Timeout", message: "the attempt has exceeded its timeout" } }
@@ -105,6 +106,7 @@ module Fanfold
       described = describe(error)
       Fanfold.log("job #{job} failed in attempt #{number}: #{described[:type]}: #{described[:message][0, 500]}")
       described[:retryAfterMs] = Messages.millis(error.seconds).clamp(1, MAX_COUNT) if error.is_a?(RetryAfter)
+      described[:noEffect] = true if error.is_a?(NoEffect)
       { error: described.update(permanent: error.is_a?(Permanent)) }
     end
 

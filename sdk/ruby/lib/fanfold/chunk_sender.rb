@@ -20,7 +20,6 @@ module Fanfold
     AFTER_DRAIN_SECONDS = 0.5 # the worker waits 2 s for its last reports, which must include the failures
     FAILURE_SECONDS = 1.5 # kept for the failure before a hard timeout, but at most half of the time left
     GRAPH_PAUSE = 1
-    CLOCK_LAG = 1 # a timeout begins a little earlier for the cluster
 
     def initialize(namespace, reporter, drain_end)
       @namespace = namespace
@@ -38,7 +37,7 @@ module Fanfold
     # Returns whether a node has answered the report. The chunks have a thread of their own, so that no
     # request, lock or pause outlasts the deadline.
     def deliver(attempt, report)
-      return false if revoked?(attempt)
+      return false if attempt.revoked?
 
       hard_deadline = Float::INFINITY
       reader = Thread.new { hard_deadline = read_hard_deadline(attempt) }
@@ -51,7 +50,7 @@ module Fanfold
         attempt.repeat_progress # the handler has ended, so it does not hang
         ended = sender.join(CHECK_SECONDS)
       end
-      warn_of_revocation(attempt) if !ended && revoked?(attempt)
+      warn_of_revocation(attempt) if !ended && attempt.revoked?
       ended&.value
     ensure
       sender&.kill
@@ -62,11 +61,8 @@ module Fanfold
 
     def over?(attempt, hard_deadline)
       deadline = [attempt.deadline + OVERTIME_SECONDS, @drain_end.call + AFTER_DRAIN_SECONDS, hard_deadline].min
-      revoked?(attempt) || Fanfold.now > deadline
+      attempt.revoked? || Fanfold.now > deadline
     end
-
-    # The cluster also tells a worker to stop an attempt at its timeout, but then still accepts a result.
-    def revoked?(attempt) = attempt.stopped == :canceled && Fanfold.now < attempt.deadline - CLOCK_LAG
 
     # Returns when the chunks must end because of a hard timeout, which only the job's graph tells.
     def read_hard_deadline(attempt)

@@ -27,6 +27,10 @@ module Fanfold
   # Fails a job without further attempts.
   class Permanent < StandardError; end
 
+  # Like Permanent, and states that the attempt was cleanly rejected and has changed nothing. At a
+  # task's only attempt, that skips its compensation.
+  class NoEffect < Permanent; end
+
   # Fails an attempt, and sets the delay before the next one.
   class RetryAfter < StandardError
     attr_reader :seconds

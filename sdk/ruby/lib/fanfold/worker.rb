@@ -6,7 +6,8 @@ module Fanfold
     MAX_WAIT = 0.2 # of a prefetched job, in seconds
     RELEASE_WAIT = 2 # for the releases at the end of a shutdown, in seconds
     PROGRESS_BATCH = 500 # it keeps a request below a proxy's limit of 1 MB
-    private_constant :RELEASE_WAIT, :PROGRESS_BATCH
+    STOP_MARGIN = 5 # between the request to stop and the end of a shutdown, in seconds
+    private_constant :STOP_MARGIN, :RELEASE_WAIT, :PROGRESS_BATCH
 
     # Queues are a list in strict order, or a hash of weights. Lease and drain are in seconds.
     def initialize(connection, namespace, handlers, queues: ["default"], concurrency: 5, lease: 15, drain: 25)
@@ -113,9 +114,10 @@ module Fanfold
       loop do
         sleep 0.1
         release_waiting if held.size > @concurrency && held.any? { |attempt| attempt.waiting_for > MAX_WAIT }
+        ending = stopping_for > [@drain / 2.0, @drain - STOP_MARGIN].max
         held.each do |attempt|
-          # Stopping an at-most-once job early would only make it fail.
-          attempt.stop(:shutdown) if stopping_for > @drain / 2.0 && !attempt.at_most_once?
+          # Stopping an at-most-once job would only make it fail.
+          attempt.stop(:shutdown) if ending && !attempt.at_most_once?
           # When the lease runs out, other workers may get the jobs. Only exclusive ones must stop.
           attempt.stop(:lost) if attempt.exclusive? && @session.expired?
         end
@@ -180,7 +182,7 @@ module Fanfold
     def release_unfinished
       release_waiting
       held.select { |attempt| attempt.waiting_for.zero? }.each do |attempt|
-        attempt.stop(:shutdown)
+        attempt.stop(:shutdown) unless attempt.at_most_once?
         release(attempt) unless keeps_lease?(attempt)
       end
       deadline = Fanfold.now + RELEASE_WAIT

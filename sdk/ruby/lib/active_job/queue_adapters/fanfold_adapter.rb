@@ -47,9 +47,11 @@ module ActiveJob
         private
 
         def execute(input, attempt)
-          name = input.fetch("job_class")
+          name = input["job_class"] if input.is_a?(Hash)
+          raise Fanfold::NoEffect, "the input names no job_class" unless name.is_a?(String)
+
           job_class = name.constantize
-          raise Fanfold::Permanent, "#{name} is not a job class" unless job_class < ActiveJob::Base
+          raise Fanfold::NoEffect, "#{name} is not a job class" unless job_class < ActiveJob::Base
 
           data = { "job_id" => attempt.job }.merge(input, "provider_job_id" => attempt.job)
           return Fanfold::JobResult.execute(data) if job_class.fanfold_settings[:result]
@@ -73,4 +75,7 @@ end
 ActiveSupport.on_load(:active_job) do
   class_attribute :fanfold_settings, instance_accessor: false, default: {}.freeze
   extend Fanfold::JobOptions
+
+  # The cluster repeats an interrupted job, so retry_on must not enqueue a second one.
+  def rescue_with_handler(error) = Fanfold.current&.interrupted? ? nil : super
 end
