@@ -60,7 +60,10 @@ public sealed class FanfoldOptions
     public string[] Queues { get; set; } = [];
     /// <summary>How long the worker keeps its jobs without a heartbeat: 1 s to 10 min.</summary>
     public TimeSpan Lease { get; set; } = TimeSpan.FromSeconds(15);
-    /// <summary>How long a shutdown waits. Jobs are canceled halfway. Keep it below the host's ShutdownTimeout.</summary>
+    /// <summary>
+    /// How long a shutdown waits. Jobs are canceled 5 s before its end, but not before half of it.
+    /// Keep it below the host's ShutdownTimeout.
+    /// </summary>
     public TimeSpan Drain { get; set; } = TimeSpan.FromSeconds(25);
     /// <summary>For inputs and results. Without IncludeFields, a tuple would arrive empty.</summary>
     public JsonSerializerOptions Json { get; set; } = new(JsonSerializerDefaults.Web) { IncludeFields = true, MaxDepth = 256 };
@@ -89,7 +92,12 @@ public sealed class FanfoldException(string code, string message, Exception? inn
 /// <summary>A handler's error that has a Type for other languages, or that decides about its retry.</summary>
 public sealed class JobException(string message, Exception? inner = null) : Exception(message, inner)
 {
-    public bool Permanent { get; init; }
+    public bool Permanent { get => field || NoEffect; init; }
+    /// <summary>
+    /// Implies Permanent, and states that the attempt was cleanly rejected and has changed nothing.
+    /// At a task's only attempt, that skips its compensation.
+    /// </summary>
+    public bool NoEffect { get; init; }
     /// <summary>The delay before the next attempt, in place of the backoff.</summary>
     public TimeSpan? RetryAfter { get; init; }
     public string? Type { get; init; }
@@ -109,18 +117,27 @@ public sealed class JobContext(string job, string key, int attempt, IReadOnlyDic
     public string Key => key;
     public int Attempt => attempt;
     public IReadOnlyDictionary<string, string> Headers => headers;
-    public StopReason Stopped => (StopReason)Volatile.Read(ref reason);
-    /// <summary>Stop by throwing: a handler that returns has succeeded.</summary>
+    public StopReason Stopped
+    {
+        get
+        {
+            var why = (StopReason)Volatile.Read(ref reason);
+            if (why != StopReason.None) MayHaveSeenStop = true;
+            return why;
+        }
+    }
+
+    /// <summary>A handler that has read it cannot succeed once it is canceled.</summary>
     public CancellationToken Cancellation
     {
         get
         {
-            HasToken = true;
+            MayHaveSeenStop = true;
             return source.Token;
         }
     }
 
-    internal bool HasToken { get; private set; }
+    internal bool MayHaveSeenStop { get; private set; }
     // The attempt whose handler has started the current code. That code may outlive the attempt.
     internal static AsyncLocal<JobContext?> Current { get; } = new();
     internal bool Ended { get; set; }
@@ -164,9 +181,20 @@ public static class FanfoldServices
     {
         // The container cannot create an interface or an abstract class, and would reject it at startup.
         if (!typeof(TService).IsAbstract) services.TryAddScoped<TService>();
+        static TInput Decode(ValueCodec values, JsonElement input)
+        {
+            try
+            {
+                return values.Read<TInput>(input)!;
+            }
+            catch (Exception e) // the handler is not called, and every attempt would get the same input
+            {
+                throw new JobException(e.Message, e) { NoEffect = true, Type = e.GetType().FullName };
+            }
+        }
         async Task<byte[]> RunAsync(IServiceProvider scope, ValueCodec values, JsonElement input, JobContext context)
         {
-            var result = await run(scope.GetRequiredService<TService>(), values.Read<TInput>(input)!, context);
+            var result = await run(scope.GetRequiredService<TService>(), Decode(values, input), context);
             try
             {
                 return values.Write(result);
@@ -1211,6 +1239,7 @@ internal sealed class Worker(
 
     private const string HeartbeatPath = "/v1/worker/heartbeat";
     private const int DefaultLeaseMs = 15_000;
+    private const int StopMarginMs = 5000; // between the request to stop and the end of a shutdown
     private const int ProgressBatch = 500; // it keeps a request below a proxy's limit of 1 MB
     // A report's content is blamed if this many empty requests pass, and it is then rejected as often.
     // The two kinds do not alternate, in case the proxy takes turns among its backends. They are few and
@@ -1394,12 +1423,13 @@ internal sealed class Worker(
 
     private void Watch()
     {
-        var halfway = StoppingFor > options.Drain.TotalMilliseconds / 2;
+        var drainMs = options.Drain.TotalMilliseconds;
+        var ending = StoppingFor > Math.Max(drainMs / 2, drainMs - StopMarginMs);
         foreach (var (task, context, deadline, _) in held.Values)
         {
             if (Now >= deadline) context.Stop(StopReason.Timeout);
-            // Stopping an at-most-once job early would only make it fail.
-            if (halfway && !task.AtMostOnce) context.Stop(StopReason.Shutdown);
+            // Stopping an at-most-once job would only make it fail.
+            if (ending && !task.AtMostOnce) context.Stop(StopReason.Shutdown);
             // When the lease runs out, other workers may get the jobs. Only exclusive ones must stop.
             if (task.Exclusive && Now > Volatile.Read(ref leaseUntil)) context.Stop(StopReason.Lost);
         }
@@ -1433,7 +1463,7 @@ internal sealed class Worker(
     {
         try
         {
-            running.Report.TrySetResult(await AttemptAsync(running.Task, running.Context));
+            running.Report.TrySetResult(await AttemptAsync(running));
         }
         catch (Exception e) // the handler's exception cannot be described
         {
@@ -1697,14 +1727,19 @@ internal sealed class Worker(
         return new { task.Lease, error = new { message, permanent } };
     }
 
-    private async Task<object> AttemptAsync(Assignment task, JobContext context)
+    private async Task<object> AttemptAsync(Running running)
     {
+        var (task, context, _, _) = running;
         JobContext.Current.Value = context;
         try
         {
             await using var scope = scopes.CreateAsyncScope();
             var result = await handlers[task.Task].Run(scope.ServiceProvider, values, task.Input, context);
-            if (context.HasToken && IsInterrupted(context)) WarnOfSwallowedStop(task, context.Stopped);
+            // The handler may have caught the cancellation, and skipped the rest of its work.
+            if (context.MayHaveSeenStop && context.Stopped != StopReason.None && !running.IsRevoked)
+            {
+                throw new OperationCanceledException("the handler has returned after it was told to stop");
+            }
             if (result.Length > 64 << 20) throw new JobException("the result exceeds 64 MiB") { Permanent = true };
             return new Success(task.Lease, Connection.Decode(result));
         }
@@ -1723,6 +1758,7 @@ internal sealed class Worker(
                 ["stack"] = Clip(e.ToString()),
                 ["permanent"] = own?.Permanent ?? false,
             };
+            if (own is { NoEffect: true }) error["noEffect"] = true;
             if (own?.RetryAfter is { } delay) error["retryAfterMs"] = Math.Max(1, Connection.Millis(delay));
             if (own?.Details is { } details) error["details"] = details;
             return new Failure(task.Lease, error);
@@ -1738,12 +1774,6 @@ internal sealed class Worker(
     // A catch-all that only asks for a retry must not make a deploy cost an attempt.
     private static bool IsVerdict(Exception e) => e is JobException own && (own.Permanent || own.RetryAfter is null);
 
-    // No exception passes catch (Exception), so the worker cannot tell this from finished work.
-    private void WarnOfSwallowedStop(Assignment task, StopReason why) => logger.LogWarning(
-        "Job {Job} ({Task}) has returned after its token was canceled ({Reason}){Outcome}: " +
-        "if it catches exceptions, begin each catch block with ThrowIfCancellationRequested()",
-        task.Job, task.Task, why, why == StopReason.Shutdown ? ", and counts as succeeded" : "");
-
     private static string Clip(string text) => text[..Math.Min(text.Length, 16_000)];
 
     private void BeginShutdown()
@@ -1757,7 +1787,7 @@ internal sealed class Worker(
     {
         foreach (var one in held.Values)
         {
-            one.Context.Stop(StopReason.Shutdown);
+            if (!one.Task.AtMostOnce) one.Context.Stop(StopReason.Shutdown);
             if (!one.KeepsLease) one.Report.TrySetResult(new { one.Task.Lease, release = true });
         }
         var deadline = Now + LeaveTimeout.TotalMilliseconds;

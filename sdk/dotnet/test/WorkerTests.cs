@@ -40,7 +40,7 @@ internal static class WorkerTests
         Check.Equal(1, schedule.GetProperty("options").GetProperty("priority").GetInt32());
     }
 
-    public static async Task ACaughtShutdownWarnsOrIsRequeued(App app)
+    public static async Task ACaughtShutdownIsRequeued(App app)
     {
         app.Options.Drain = TimeSpan.FromSeconds(4);
         var started = 0;
@@ -55,10 +55,12 @@ internal static class WorkerTests
         var retried = await app.Jobs.EnqueueAsync(type, true);
         await Check.Eventually(() => started == 2);
         app.Lifetime.StopApplication();
-        await Check.Eventually(() => app.Logged.Any(line => line.Contains($"{swallows} (mail) has returned after")));
-        var attempts = "STARTED";
-        while (attempts.Contains("STARTED")) attempts = (await app.OnJob("ListAttempts", retried)).ToString();
-        Check.Equal(true, attempts.Contains("RELEASED"));
+        foreach (var job in new[] { swallows, retried })
+        {
+            var attempts = "STARTED";
+            while (attempts.Contains("STARTED")) attempts = (await app.OnJob("ListAttempts", job)).ToString();
+            Check.Equal(true, attempts.Contains("RELEASED"));
+        }
     }
 
     public static async Task ARejectedWorkerLeavesItsHostRunningAndRecovers(App app)
