@@ -9,7 +9,7 @@ const handlers = {
 };
 const slots = 8;
 const ttlMs = 15_000; // it must exceed the longest time for which a handler blocks the event loop
-const drainMs = 20_000; // at shutdown, tasks have half of it to finish, and the other half to stop
+const drainMs = 20_000; // at shutdown, tasks are told to stop 5 s before its end, but not before half of it
 
 const addresses = (process.env.FANFOLD_ADDR || "127.0.0.1:7400").split(",").map((a) => (a.includes("://") ? a : `http://${a}`));
 const headers = {
@@ -75,9 +75,18 @@ async function attempt(task, controller, encode) {
   const began = performance.now();
   const timer = task.timeoutMs && setTimeout(() => controller.abort(timedOut), Math.min(task.timeoutMs, 2 ** 31 - 1));
   let body;
+  let watched = false; // only a handler that has read its signal may have returned early
+  const context = {
+    ...task,
+    get signal() {
+      watched = true;
+      return signal;
+    },
+  };
   try {
     JSON.stringify(task.input, exact);
-    body = encode({ result: await handlers[task.task](task.input, { ...task, signal }) });
+    body = encode({ result: await handlers[task.task](task.input, context) });
+    if (watched) signal.throwIfAborted();
     if (Buffer.byteLength(body) > 64 << 20) throw new RangeError("the result exceeds 64 MiB");
   } catch (error) {
     body = encode(signal.aborted ? { release: true, leaseLost: signal.reason === leaseLost || undefined } : { error: describe(error) });
@@ -110,7 +119,8 @@ for (const name of ["SIGTERM", "SIGINT"]) {
   process.once(name, () => {
     stopBy ??= performance.now() + drainMs;
     if (session) post("heartbeat", JSON.stringify({ session, drain: true })); // the open poll must bring no more tasks
-    setTimeout(() => running.forEach(({ controller }) => controller.abort(shutdown)), drainMs / 2);
+    const stopMs = Math.max(drainMs / 2, drainMs - 5000);
+    setTimeout(() => running.forEach(({ controller }) => controller.abort(shutdown)), stopMs);
     setTimeout(() => process.exit(1), drainMs + 5000); // the cluster is unreachable
   });
 }

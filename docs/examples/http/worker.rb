@@ -9,7 +9,7 @@ HANDLERS = {
 }.freeze
 SLOTS = 8
 TTL = 15 # seconds; it must exceed the longest native call that keeps the interpreter's lock
-DRAIN = 20 # seconds; at shutdown, tasks have half of it to finish, and the other half to stop
+DRAIN = 20 # seconds; at shutdown, tasks are told to stop 5 s before its end, but not before half of it
 
 ADDRESSES = ENV.fetch("FANFOLD_ADDR", "127.0.0.1:7400").split(",").map { |a| a.include?("://") ? a : "http://#{a}" }
 HEADERS = {
@@ -98,7 +98,7 @@ Thread.new do
     stopping_for = stopping_since ? now - stopping_since : 0
     exit!(1) if stopping_for > DRAIN + 5 # the cluster is unreachable
     running.values.each do |task, _|
-      task["canceled"] ||= :shutdown if stopping_for > DRAIN / 2.0
+      task["canceled"] ||= :shutdown if stopping_for > [DRAIN / 2.0, DRAIN - 5].max
       # When the lease runs out, other workers may be given the tasks. Only exclusive ones must stop.
       task["canceled"] ||= :lease_lost if task["exclusive"] && now > lease_until
     end

@@ -99,12 +99,12 @@ func failover(w *world) {
 }
 
 // Tasks run through an outage that is longer than their lease. Only one that must not overlap with
-// another run stops. The node first hangs, and then refuses connections.
+// another run stops, and its result is discarded. The node first hangs, and then refuses connections.
 func outage(w *world) {
 	cluster := w.use(newNodes(w.T, 1).start())
 	w.startWorkerWithShortLease()
 	spanning, ending := w.started("hold"), w.started("hold")
-	exclusive := w.started("hold", sdk.Unique(sdk.UniqueConfig{Key: "only"}))
+	exclusive := w.started("swallow", sdk.Unique(sdk.UniqueConfig{Key: "only"}))
 	var c *clientProcess
 	if w.driver.has(client) {
 		c = w.startClient()

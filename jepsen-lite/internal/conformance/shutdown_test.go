@@ -27,34 +27,42 @@ func shutdownFinishes(w *world) {
 	}
 }
 
-// Tasks that outlast the shutdown period run again, without using up their only attempt.
+// Tasks that are stopped, or outlast the shutdown period, run again without using up their only
+// attempt. So does one whose handler swallows the stop and returns a result.
 func shutdownReleases(w *world) {
 	w.drain = *shortLease
 	worker := w.startWorker()
 	obedient, stubborn := w.started("hold"), w.started("ignore")
+	partial := w.started("swallow")
 	worker.terminate()
 	obedient.awaitEvents("start", "stop shutdown")
 	worker.wantExit(0)
 
 	w.startWorker()
+	partial.awaitEvents("start", "stop shutdown", "start")
 	obedient.awaitEvents("start", "stop shutdown", "start")
 	stubborn.awaitEvents("start", "start")
-	for _, j := range []*actJob{obedient, stubborn} {
+	for _, j := range []*actJob{obedient, stubborn, partial} {
 		j.finish()
 		j.wantAttempts("RELEASED", "SUCCESS")
 	}
 }
 
-// A handler that returns after it was told to stop has succeeded.
+// Handlers are not stopped before the last five seconds of a long shutdown period. The result of
+// one that has never looked at its context still counts after that.
 func shutdownReports(w *world) {
-	w.drain = 3 * *shortLease
+	w.drain = 12 * time.Second
 	worker := w.startWorker()
 	obedient, finishing := w.started("hold"), []*actJob{w.started("ignore")}
 	if w.driver.has(embedding) {
-		finishing = append(finishing, w.started("hold", sdk.AtMostOnce())) // it is not told to stop yet
+		finishing = append(finishing, w.started("hold", sdk.AtMostOnce())) // it is not told to stop
 	}
+	earliestStop := time.Now().Add(w.drain - 5*time.Second)
 	worker.terminate()
 	obedient.awaitEvents("start", "stop shutdown")
+	if early := time.Until(earliestStop); early > 100*time.Millisecond { // a busy machine only delays it
+		w.Errorf("the handler was stopped %v too early", early)
+	}
 	for _, j := range finishing {
 		j.letFinish()
 	}
@@ -65,10 +73,12 @@ func shutdownReports(w *world) {
 }
 
 // In a process that lives on, a task that must not overlap keeps its lease, and its result counts.
+// An at-most-once task is not even told to stop.
 func shutdownKeeps(w *world) {
 	w.drain, w.env["CONFORMANCE_LINGER"] = time.Second, "1"
 	worker := w.startWorkerWithShortLease()
-	kept := []*actJob{w.started("ignore", sdk.Unique(sdk.UniqueConfig{Key: w.prefix})), w.started("ignore", sdk.AtMostOnce())}
+	exclusive := w.started("ignore", sdk.Unique(sdk.UniqueConfig{Key: w.prefix}))
+	kept := []*actJob{exclusive, w.started("hold", sdk.AtMostOnce())}
 	ordinary := w.started("ignore")
 	worker.terminate()
 	w.startWorker()

@@ -62,6 +62,7 @@ const (
 	mutualTLS      feature = "client certificates"
 	errorCallbacks feature = "error callbacks"
 	stopReasons    feature = "the cluster's reasons for stopping a task"
+	decoding       feature = "inputs that can fail to decode"
 )
 
 type driver struct {
@@ -93,7 +94,7 @@ func builtInDrivers(t *testing.T) []driver {
 		{name: "python", command: python("processes"), lacks: []feature{background}, otherWaits: []string{"asyncResult"}},
 		// Its client is the same.
 		{name: "python-threads", command: python("threads"), lacks: []feature{client, blocking, background}},
-		{name: "ruby", command: ruby, lacks: append(thin, background)},
+		{name: "ruby", command: ruby, lacks: append(thin, background, decoding)},
 		{name: "dotnet", command: []string{"fanfold-dotnet-driver"}, lacks: thin}, // .ci/dotnet builds it
 		{name: "node-example", command: []string{"node"}, lacks: append(plain, ownThread), example: &nodeExample},
 		{name: "ruby-example", command: []string{"ruby"}, lacks: plain, example: &rubyExample},
@@ -169,6 +170,7 @@ var scenarios = []scenario{
 	{"UntrustedNode", untrustedNode, ""},
 	{"Results", results, ""},
 	{"Errors", taskErrors, ""},
+	{"NoEffect", noEffect, errorOptions},
 	{"OddOutcomes", oddOutcomes, ""},
 	{"Values", workerValues, ""},
 	{"LargeValues", largeValues, ""},

@@ -4,6 +4,7 @@ package conformance
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -62,6 +63,29 @@ func taskErrors(w *world) {
 	}
 }
 
+// Both errors end the retries, but only NoEffect skips the compensation. So does an input that does
+// not decode.
+func noEffect(w *world) {
+	w.startWorker()
+	paired := sdk.WithUndo(
+		sdk.Declare[json.RawMessage, any](w.prefix+".act"),
+		sdk.Declare[sdk.Undo[json.RawMessage, any], any](w.prefix+".echo"),
+	).With(sdk.UndoUncertain())
+	wantUndo := func(input, want string) {
+		job, err := paired.Submit(w.limited(), w.api, json.RawMessage(input), attempts(3))
+		w.must(err)
+		if got := w.wantFailure(job.ID()).Undo; got != want {
+			w.Errorf("the compensation after %s has the state %q, want %q", input, got, want)
+		}
+		(&actJob{w: w, id: job.ID(), name: input}).wantAttempts("ERROR")
+	}
+	wantUndo(marshal(action{ID: "permanent", Do: "permanent", Text: "status 500"}), "UNDONE")
+	wantUndo(marshal(action{ID: "rejected", Do: "noEffect", Text: "declined after a timeout"}), "")
+	if w.driver.has(decoding) {
+		wantUndo("1e999", "")
+	}
+}
+
 // Whatever a handler throws or returns fails its attempt once, and does not harm the other tasks.
 func oddOutcomes(w *world) {
 	w.startWorker()
@@ -90,10 +114,14 @@ func oddOutcomes(w *world) {
 }
 
 // The worker enforces a timeout. The hard timeout would come only after the scenario has failed.
+// A handler that swallows the stop and returns a result has timed out too.
 func timeout(w *world) {
 	w.startWorker()
 	w.wantWorking() // the timeout also runs while a worker starts its processes
 	slow := w.act(action{Do: "hold"}, sdk.Timeout(2*time.Second), sdk.HardTimeout(time.Hour), attempts(2))
+	partial := w.act(action{Do: "swallow"}, sdk.Timeout(2*time.Second), sdk.HardTimeout(time.Hour))
+	w.wantFailure(partial.id)
+	partial.wantAttempts("TIMEOUT")
 	w.wantFailure(slow.id)
 	if w.driver.has(stopReasons) {
 		slow.awaitEvents("start", "stop timeout", "start", "stop timeout")

@@ -118,11 +118,12 @@ internal sealed class Actor(FanfoldClient client)
             lock (Events) File.AppendAllText(file, "blocked\n");
             while (!File.Exists(file + ".go")) Thread.Sleep(20);
         }
-        while (act.Do is "hold" or "ignore" or "report" && !File.Exists(file + ".go"))
+        while (act.Do is "hold" or "swallow" or "ignore" or "report" && !File.Exists(file + ".go"))
         {
-            if (act.Do == "hold" && context.Cancellation.IsCancellationRequested)
+            if (act.Do is "hold" or "swallow" && context.Cancellation.IsCancellationRequested)
             {
                 lock (Events) File.AppendAllText(file, $"stop {context.Stopped.ToString().ToLowerInvariant()}\n");
+                if (act.Do == "swallow") break;
                 context.Cancellation.ThrowIfCancellationRequested();
             }
             await Task.Delay(20);
@@ -133,6 +134,7 @@ internal sealed class Actor(FanfoldClient client)
             "fail" => context.Attempt <= act.N ? throw new IOException(act.Text) : context.Attempt,
             "later" => throw new JobException(act.Text) { RetryAfter = TimeSpan.FromMilliseconds(act.N) },
             "permanent" => throw new JobException(act.Text) { Permanent = true },
+            "noEffect" => throw new JobException(act.Text) { NoEffect = true },
             "declared" => throw new JobException("declined") { Type = "card_declined", Details = JsonSerializer.SerializeToElement(new { limit = act.N }) },
             "odd" => act.N < OddOutcomes.Length ? OddOutcomes[act.N]() : "none",
             "large" => new string('x', act.N),

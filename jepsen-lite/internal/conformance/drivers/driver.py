@@ -87,7 +87,7 @@ def echo(value: Any) -> Any:
 @app.task(name=f"{PREFIX}.act", retry=retry)
 def act(action: dict[str, Any]) -> Any:
     name, n, text = action["id"], action["n"], action["text"]
-    if action["do"] != "hold":
+    if action["do"] not in ("hold", "swallow"):
         record(name, "start")
     task = fanfold.current()
     match action["do"]:
@@ -100,6 +100,8 @@ def act(action: dict[str, Any]) -> Any:
             raise fanfold.RetryAfter(n / 1000, text)
         case "permanent":
             raise fanfold.Permanent(text)
+        case "noEffect":
+            raise fanfold.NoEffect(text)
         case "declared":
             raise Declined(n)
         case "odd":
@@ -121,11 +123,13 @@ def act(action: dict[str, Any]) -> Any:
             task.progress(1, 2, text)
             task.log(text)
     try:
-        if action["do"] == "hold":  # recorded here, because the test may stop it at once
+        if action["do"] != "report":  # recorded here, because the test may stop it at once
             record(name, "start")
         return hold(name)
     except fanfold.Stopped as e:
         record(name, "stop " + ("shutdown" if e.cause == "draining" else e.cause))
+        if action["do"] == "swallow":
+            return name
         raise
 
 

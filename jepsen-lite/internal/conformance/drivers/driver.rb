@@ -14,11 +14,12 @@ ECHO = "#{Conformance::PREFIX}.echo".freeze
 
 def act(action, attempt)
   id, verb, n, text = action.values_at("id", "do", "n", "text")
-  Conformance.record(id, "start") if %w[later permanent declared submit block].include?(verb)
+  Conformance.record(id, "start") if %w[later permanent noEffect declared submit block].include?(verb)
   attempt.progress(1, 2, text) if verb == "report"
   case verb
   when "later" then raise Fanfold::RetryAfter.new(n / 1000.0, text)
   when "permanent" then raise Fanfold::Permanent, text
+  when "noEffect" then raise Fanfold::NoEffect, text
   when "declared" then raise Declined, n.to_s
   when "submit" then CLIENT.result(CLIENT.submit(ECHO, text))
   when "block"

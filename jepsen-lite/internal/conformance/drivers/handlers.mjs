@@ -37,7 +37,8 @@ async function hold(id, signal) {
 
 export default {
   [`${prefix}.echo`]: async (input) => input,
-  [`${prefix}.act`]: async ({ id, do: action, n, text }, { job, attempt, key, headers, signal }) => {
+  [`${prefix}.act`]: async ({ id, do: action, n, text }, task) => {
+    const { job, attempt, key, headers } = task;
     record(id, "start");
     switch (action) {
       case "info": return { job, attempt, key, headers };
@@ -45,7 +46,8 @@ export default {
       case "odd": return n < oddOutcomes.length ? oddOutcomes[n]() : "none";
       case "large": return "x".repeat(n);
       case "ignore": return hold(id);
-      default: return hold(id, signal);
+      case "swallow": return hold(id, task.signal).catch(() => id);
+      default: return hold(id, task.signal);
     }
   },
 };
