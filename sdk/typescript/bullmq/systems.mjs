@@ -165,7 +165,8 @@ export async function fanfold(namespace) {
                 updateProgress: (p) => (typeof p === "number" ? c.progress(p, 100) : no("progress as an object")),
               };
               try {
-                return await f(strict("job", j), c.signal);
+                // Reading the signal changes what a late result means.
+                return await f(strict("job", j), f.length > 1 ? c.signal : undefined);
               } catch (e) {
                 throw settings ? new F.RetryAfter(settings.backoffStrategy(c.attempt)) : e;
               }

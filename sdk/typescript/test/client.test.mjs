@@ -251,7 +251,7 @@ describe("a client", { concurrency: true }, () => {
   });
 
   test("closes its workers first, whose handlers can still add jobs", async (t) => {
-    const { ff, work, ask } = node.client(t);
+    const { ff, work, ask, outcomes } = node.client(t);
     const started = gate();
     const task = ff.task("t", async (_, { signal }) => {
       started.open();
@@ -259,11 +259,11 @@ describe("a client", { concurrency: true }, () => {
       await ff.task("next", { queue: "other" }).add();
     });
     work([task]);
-    const { id } = await task.add();
+    const job = await task.add();
     await started;
     await assert.rejects(ff.close({ drian: 1 }), { code: "INVALID" });
     await ff.close({ drain: "10s" });
-    assert.deepEqual([(await ask("GetJob", { id })).job.state, (await ask("ListJobs")).jobs.length], ["SUCCESS", 2]);
+    assert.deepEqual([await outcomes(job), (await ask("ListJobs")).jobs.length], [["RELEASED"], 2]);
     assert.throws(() => ff.worker([task]), { code: "CLOSED" });
   });
 

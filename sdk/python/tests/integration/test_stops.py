@@ -93,20 +93,21 @@ def test_a_task_that_reads_its_stop_and_returns_is_released(fanfold_client, even
     assert [a["state"] for a in attempts] == ["RELEASED"]
 
 
-def test_a_stop_during_an_upload_changes_nothing(fanfold_client, eventually, monkeypatch):
+def test_a_stop_during_an_upload_changes_nothing(new_app, eventually, monkeypatch):
+    app = new_app()
     upload = Runner._succeeded
 
     def late_upload(runner, doc, context):
         eventually(lambda: context._stop.raised)
         return upload(runner, doc, context)
 
-    @task(timeout=0.5, retry=Retry(attempts=1))
-    async def export(_):
+    @app.task(soft_time_limit=1)
+    async def export():
         return "x" * 300_000
 
     monkeypatch.setattr(Runner, "_succeeded", late_upload)
-    with running_worker(Worker(fanfold_client, [export])):
-        assert len(fanfold_client.submit(export).result(60)) == 300_000
+    with running_worker(app.worker(pool="threads")):
+        assert len(export.delay().get(60)) == 300_000
 
 
 @pytest.mark.parametrize("data", ["checkpoint", "view", "attributes"])

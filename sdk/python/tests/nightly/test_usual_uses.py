@@ -19,7 +19,7 @@ DIFFERENCES = {
     "retry_in_a_direct_call": (("FAILURE", ["start"] * 3), "retries the caller"),
     "retry_backoff_without_autoretry": (["try", "try"], "also apply to `self.retry`"),
     "time_limit_with_autoretry": (("FAILURE", ["start"] * 2), "also retries"),
-    "soft_time_limit_in_a_group": (0, "even if it catches"),
+    "soft_time_limit_in_a_group": (False, "even if it catches"),
     "eta_without_a_zone": ("Invalid", "need a time zone"),
     "request_id_in_a_chain": (False, "idempotency key"),
     "uses_meta": ("FAILURE", "`meta` must be plain JSON"),

@@ -284,7 +284,7 @@ def retry_backoff_without_autoretry(t):
 @case
 def soft_time_limit_in_a_group(t):
     results = group(tidy.s() for _ in range(3))().get(timeout=60, propagate=False)
-    return results.count("partial")
+    return results == ["partial"] * 3
 
 
 @case

@@ -41,13 +41,17 @@ module Fanfold
 
     # Why the attempt should end: :timeout, :canceled, :shutdown, :lost, or nil. A handler that has
     # learned of a timeout, a shutdown or a lost lease cannot succeed.
-    def stopped = stop_reason.tap { |reason| @seen ||= reason }
+    def stopped
+      reason = stop_reason
+      @seen = true if reason
+      reason
+    end
 
     # The cluster also cancels an attempt at its timeout, but then still accepts a result.
     def revoked? = stop_reason == :canceled && Fanfold.now < @deadline - CLOCK_LAG # :nodoc:
 
     # Whether the handler has seen a stop, and so may have skipped the rest of its work.
-    def interrupted? = !@seen.nil? && !revoked? # :nodoc:
+    def interrupted? = @seen == true && !revoked? # :nodoc:
 
     def stop(reason)
       @stopped = reason if @stopped.nil?
