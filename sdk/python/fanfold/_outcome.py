@@ -5,7 +5,7 @@ from __future__ import annotations
 import traceback
 from typing import Any
 
-from ._context import Discard, Permanent, RetryAfter, Snooze
+from ._context import Discard, NoEffect, Permanent, RetryAfter, Snooze
 from ._retry import type_name
 from ._values import clip, document
 
@@ -26,7 +26,8 @@ def failure(
 ) -> Outcome:
     """Describes an exception. It never raises: a failure must always count as an attempt."""
     named = e.__cause__ if isinstance(e, DIRECTIVES) and e.__cause__ else e
-    kind = type_name(type(named))
+    # A cluster below version 12 recognizes a rejection by the name of Permanent.
+    kind = type_name(Permanent if type(named) is NoEffect else type(named))
     f: dict[str, Any] = {
         "error": {
             "type": clip(kind, 255),

@@ -41,9 +41,10 @@ def test_only_a_rejection_is_not_compensated(fanfold_client, new_app, how):
     flow = Workflow("order")
     flow.step(charge, flow.input, undo=refund)
     worker = Worker(fanfold_client, [charge.definition, refund])
-    with running_worker(worker), pytest.raises(JobFailed):
+    with running_worker(worker), pytest.raises(JobFailed) as failed:
         fanfold_client.submit(flow, {"unknown": 1} if how == "undecoded" else {}).result(60)
     assert len(refunded) == (0 if how in ("declined", "undecoded") else 1)
+    assert how != "declined" or failed.value.type == "fanfold._context.Permanent"
 
 
 @pytest.mark.parametrize(
