@@ -299,7 +299,7 @@ func TestCall_WaitsWhileItsCompensationIsStuck(t *testing.T) {
 			job := submit(s.world, f, 0)
 			time.Sleep(time.Hour)
 			call := s.journal(job.ID()).Entries[0]
-			if call.State != "RUNNING" {
+			if call.State != "WAITING" {
 				t.Fatalf("the call is %s although its charge remains", call.State)
 			}
 			status, err := s.Client().Status(s.ctx, call.Job)

@@ -144,17 +144,17 @@ func TestKeepUncertain_MustBeNamedWhereTheJobContinues(t *testing.T) {
 	w := &world{T: t}
 	pair := sdk.WithUndo(w.task("book"), w.reversal("book"))
 	type booking = *sdk.Task[string, string]
-	for name, continues := range map[string]func(sdk.Ref[[]string], booking){
-		"Need":        func(in sdk.Ref[[]string], book booking) { sdk.Each(in, book, sdk.Need(1)) },
-		"Tolerate":    func(in sdk.Ref[[]string], book booking) { sdk.Each(in, book, sdk.Tolerate(1)) },
-		"EachSettled": func(in sdk.Ref[[]string], book booking) { sdk.EachSettled(in, book) },
-		"ThenSettled": func(in sdk.Ref[[]string], book booking) { sdk.ThenSettled(sdk.Const(in, "hat"), book) },
+	type rooms = sdk.Ref[[]string]
+	for name, continues := range map[string]func(rooms, booking) sdk.Anchor{
+		"Need":        func(in rooms, book booking) sdk.Anchor { return sdk.Each(in, book, sdk.Need(1)) },
+		"Tolerate":    func(in rooms, book booking) sdk.Anchor { return sdk.Each(in, book, sdk.Tolerate(1)) },
+		"EachSettled": func(in rooms, book booking) sdk.Anchor { return sdk.EachSettled(in, book) },
+		"ThenSettled": func(in rooms, book booking) sdk.Anchor { return sdk.ThenSettled(sdk.Const(in, "12"), book) },
 	} {
 		declare := func(book booking) (refusal any) {
 			defer func() { refusal = recover() }()
-			sdk.NewWorkflow("trip", func(in sdk.Ref[[]string]) sdk.Ref[[]string] {
-				continues(in, book)
-				return in
+			sdk.NewWorkflow("trip", func(in rooms) sdk.Ref[int] {
+				return sdk.Then(sdk.Const(in, 1), double, sdk.After(continues(in, book)))
 			})
 			return nil
 		}

@@ -266,6 +266,7 @@ func TestUncertain_FailedBranchNeverReusesACompensatedKey(t *testing.T) {
 
 func TestUncertain_SuccessUnderTheSameKeyEndsTheListing(t *testing.T) {
 	inHotel(t, func(h *hotel) {
+		h.book = h.book.With(sdk.KeepUncertain())
 		top := durable.Define("top", func(ctx context.Context, in string) (float64, error) {
 			return durable.Call(ctx, h.book, in)
 		})

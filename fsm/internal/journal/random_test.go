@@ -339,7 +339,8 @@ func (h *history) giveUpStuck() (cmds []*fsmpb.Command) {
 		}
 		stuckSaga := j.Undo != nil && j.Undo.State == job.CompensationStuck
 		failedCompensation := !j.UndoOf.IsZero() && j.State != record.JobSuccess
-		if stuckSaga || failedCompensation || j.KeptForEffect {
+		leftEffect := j.State != record.JobSuccess && len(j.NotCompensated) > 0
+		if stuckSaga || failedCompensation || leftEffect {
 			cmds = append(cmds, fsmtest.Purge(id))
 		}
 	}

@@ -121,6 +121,8 @@ func goAct(ctx context.Context, a action) (any, error) {
 	case "report":
 		sdk.Progress(ctx, 1, 2, a.Text)
 		sdk.Log(ctx).Info(a.Text)
+	case "noEffect":
+		return nil, sdk.NoEffect(errors.New(a.Text))
 	case "swallow":
 		_ = a.hold(ctx) // its error is the stop
 		return a.ID, nil
