@@ -56,6 +56,7 @@
 //	internal/reqlimit        limits on a request's cost before its handler runs
 //	internal/resourcelimit   shares of file descriptors and memory
 //	internal/restorewindow   the time until which the continuous backup has everything
+//	internal/signalcheck     compares the value of a signal with an example of its type
 //	internal/sso             single sign-on for the dashboard
 //	internal/statecheckrange the order of the key ranges that state checks compare
 //	internal/strictjson      strict JSON for requests that are written by hand

@@ -64,7 +64,8 @@ func loadCheckpoint(ctx context.Context, v any) (bool, error) {
 // recorded.
 //
 // A compensation finds an effect by the key of its task or step. So in a task from [WithUndo], and in a
-// step with durable.CompensateWithKey, every Once has that key. Give each effect a pair of its own.
+// step with durable.CompensateWithKey, one Once can use that key, and a second fails the attempt.
+// Give each effect a pair of its own.
 //
 // name identifies the sub-step and must be the same in every attempt. A repeated name is a permanent
 // error, so include the index in a loop. A name has 1 to 255 bytes, and a task may use 1,000 names. The

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
+	"github.com/fanfold/fanfold/sdk/internal/stopsignal"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
@@ -32,7 +33,7 @@ type TaskInfo struct {
 // Info describes the running task. It panics outside a task.
 func Info(ctx context.Context) TaskInfo {
 	a := worker.AttemptOf(ctx, "Info")
-	deadline, _ := ctx.Deadline()
+	deadline := stopsignal.Deadline(ctx)
 	m := a.Assignment()
 	attempt, crashes := a.Counts()
 	return TaskInfo{

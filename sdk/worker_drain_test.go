@@ -33,7 +33,7 @@ func TestWorker_DrainsOneAttemptForAChaosTest(t *testing.T) {
 		if cause := <-causes; cause != sdk.ErrDraining {
 			t.Errorf("got the cause %v, want ErrDraining", cause)
 		}
-		for _, want := range []string{"1: released", "2: 7"} {
+		for _, want := range []string{"1: released", "2: released"} {
 			r := s.reports(1)
 			s.ack("", r...)
 			if got := describe(r[0]); got != want {

@@ -449,7 +449,7 @@ func TestWorker_Drain(t *testing.T) {
 		for _, want := range []struct {
 			report string
 			at     time.Duration
-		}{{"4: released", 0}, {"1: 1", 3 * time.Second}, {"2: released", 10 * time.Second}, {"3: released", 20 * time.Second}} {
+		}{{"4: released", 0}, {"1: 1", 3 * time.Second}, {"2: released", 15 * time.Second}, {"3: released", 20 * time.Second}} {
 			r := s.reports(1)
 			s.ack("", r...)
 			if got := describe(r[0]); got != want.report || time.Since(start) != want.at {

@@ -3,11 +3,16 @@ package durable_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/sdk"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/durable"
 )
 
@@ -121,4 +126,58 @@ func TestCommit_BindsNoParent(t *testing.T) {
 		wantFailure(s.world, job)
 		s.wantEffects("reserve charge:1 charge:2 refund:2 undo:reserve")
 	})
+}
+
+func TestCommit_AStepKeepsItsKeyThroughRetries(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var failures atomic.Int32
+		order := durable.Define("order", func(ctx context.Context, _ int) (bool, error) {
+			var promised string
+			durable.CompensateWithKey(ctx, "charge", w.task("undo"), func(key string) string {
+				promised = key
+				return key
+			})
+			used, _ := durable.Step(ctx, "charge", func(ctx context.Context) (string, error) {
+				return sdk.Key(ctx), nil
+			})
+			durable.Commit(ctx)
+			w.reversibleStep(ctx, "ship")
+			return durable.Step(ctx, "mail", func(context.Context) (bool, error) {
+				if failures.Add(1) <= 2 {
+					return false, sdk.Permanent(errors.New("no mail server"))
+				}
+				return promised == used, nil
+			})
+		})
+		w.serve(order, w.task("undo"))
+		job := submit(w, order, 0)
+		for range 2 {
+			wantFailure(w, job, "no mail server")
+			w.must(w.Client().Retry(w.ctx, job.ID()))
+		}
+		wantResult(w, job, true)
+	})
+}
+
+func TestCommit_CancelDoesNotPromiseARefund(t *testing.T) {
+	for _, commits := range []bool{false, true} {
+		atTill(t, func(s *till) {
+			job := s.run(func(ctx context.Context, _ int) (int, error) {
+				_, _ = durable.Call(ctx, s.charge, 1)
+				if commits {
+					durable.Commit(ctx)
+				}
+				return durable.Receive(ctx, proceed, 0)
+			})
+			time.Sleep(time.Minute)
+			call := func(q *apiv1.PreviewBulkRequest) (*apiv1.PreviewBulkResponse, error) {
+				return ask(s.world, apiv1connect.FanfoldClient.PreviewBulk, q), nil
+			}
+			preview, err := statusview.PreviewJobs(call, "", "CANCEL", job.ID())
+			s.must(err)
+			if got := fmt.Sprint(preview.Consequences()); strings.Contains(got, "will be compensated") == commits {
+				t.Errorf("with a commit is %v, and the consequences are %s", commits, got)
+			}
+		})
+	}
 }

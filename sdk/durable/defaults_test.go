@@ -128,14 +128,14 @@ func TestOnce_HasItsOwnKey(t *testing.T) {
 			task := sdk.Key(ctx)
 			suffix := func(ctx context.Context) (string, error) { return strings.TrimPrefix(sdk.Key(ctx), task), nil }
 			debit, _ := sdk.Once(ctx, "debit", suffix)
-			second, err := sdk.Once(ctx, name, suffix)
-			return fmt.Sprintf("%q %q", debit, second), err
+			second, _ := sdk.Once(ctx, name, suffix)
+			return fmt.Sprintf("%q %q", debit, second), nil
 		}
 		plain := sdk.NewTask("plain", transfer)
 		paired := sdk.WithUndo(sdk.NewTask("paired", transfer), w.reversal("paired"))
 		w.serve(plain, paired)
 		wantResult(w, submit(w, plain, "credit"), `"#debit" "#credit"`)
-		wantResult(w, submit(w, paired, "credit"), `"" ""`)
+		wantFailure(w, submit(w, paired, "credit"), `"debit" and "credit" would share the key`)
 		wantFailure(w, submit(w, plain, "debit"), "debit")
 	})
 }
@@ -245,5 +245,40 @@ func TestCompensation_ThatReadsANilOutSticksAtOnce(t *testing.T) {
 			t.Errorf("the compensation is %s", failure.Undo)
 		}
 		w.wantEffects("refund")
+	})
+}
+
+func TestOnce_RecordsWorkThatEndsAfterATimeoutUnlessItLooked(t *testing.T) {
+	for looks, want := range map[bool]string{false: "mail", true: "mail mail"} {
+		inWorld(t, func(w *world) {
+			mail := sdk.NewTask("mail", func(ctx context.Context, _ int) (int, error) {
+				return sdk.Once(ctx, "send", func(ctx context.Context) (int, error) {
+					w.note(ctx, "mail")
+					if sdk.Info(ctx).Attempt == 1 {
+						time.Sleep(1500 * time.Millisecond)
+					}
+					if looks {
+						_ = ctx.Err()
+					}
+					return 7, nil
+				})
+			}, sdk.Timeout(time.Second))
+			w.serve(mail)
+			wantResult(w, submit(w, mail, 0), 7)
+			w.wantEffects(want)
+		})
+	}
+}
+
+func TestStop_DiscardsTheResultOfAHandlerThatRanUntilItsDeadline(t *testing.T) {
+	inWorld(t, func(w *world) {
+		slow := sdk.NewTask("slow", func(ctx context.Context, _ int) (int, error) {
+			if deadline, _ := ctx.Deadline(); sdk.Info(ctx).Attempt == 1 {
+				time.Sleep(time.Until(deadline))
+			}
+			return sdk.Info(ctx).Attempt, nil
+		}, sdk.Timeout(time.Second))
+		w.serve(slow)
+		wantResult(w, submit(w, slow, 0), 2)
 	})
 }

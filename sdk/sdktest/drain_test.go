@@ -40,8 +40,8 @@ func slowCall(d time.Duration) func(context.Context) error {
 // instantCall is a test double that takes no time.
 func instantCall(ctx context.Context) error { return ctx.Err() }
 
-// mailer sends the mails of a list. Unless it is correct, it leaves its loop when its context ends,
-// and returns success.
+// mailer sends the mails of a list. Unless it is correct, it takes the end of its context for a
+// bounce, which later attempts do not send again.
 type mailer struct {
 	login   func(context.Context) error // before the loop; nil: none
 	send    func(context.Context) error
@@ -66,18 +66,17 @@ func (m mailer) run(ctx context.Context, list int) (int, error) {
 		if err != nil && m.correct {
 			return 0, err
 		}
-		if err != nil {
-			break
-		}
-		m.sent.Store([2]int{list, i}, true)
+		m.sent.LoadOrStore([2]int{list, i}, err == nil)
 	}
 	return list, nil
 }
 
 func (m mailer) wantLists(n int) error {
 	got := 0
-	for range m.sent.Range {
-		got++
+	for _, delivered := range m.sent.Range {
+		if delivered.(bool) {
+			got++
+		}
 	}
 	if got != n*mailsPerList {
 		return fmt.Errorf("got %d mails, want %d", got, n*mailsPerList)
@@ -113,7 +112,7 @@ func wantDrainFound(
 	sdktest.Explore(t, unit, 0, twin, opts...)
 }
 
-func TestDrain_IsTheOnlyFaultThatFindsALoopWhichReturnsSuccess(t *testing.T) {
+func TestDrain_IsTheOnlyFaultThatFindsAStopThatIsRecordedAsABounce(t *testing.T) {
 	testrun.Slow(t)
 	explore := func(correct bool, opts ...sdktest.Option) *sdktest.Counterexample {
 		return sdktest.TryExplore(t, mailing, 0, func() sdktest.Scenario[int] {
@@ -286,23 +285,29 @@ func TestDrain_CountsOnlyIfItLands(t *testing.T) {
 	sdktest.Explore(t, sdk.NewTask("quick", attemptNumber), 0, anyOutcome, append(onlyDrain, sdktest.LogTo(&log))...)
 	wantLogged(t, log, true, `quick +2 +0 +none\n`, "under 0 schedules of faults; 1 more had a fault without effect")
 
-	cause := sdk.NewTask("cause", func(ctx context.Context, _ int) (bool, error) {
-		return ctx.Err() != nil && errors.Is(context.Cause(ctx), sdk.ErrDraining), nil
+	var drained atomic.Bool
+	cause := sdk.NewTask("cause", func(ctx context.Context, _ int) (int, error) {
+		if ctx.Err() != nil {
+			drained.Store(errors.Is(context.Cause(ctx), sdk.ErrDraining))
+		}
+		return 0, nil
 	})
 	log = ""
-	if !sdktest.Run(t, cause, 0, sdktest.Replay("cause:drain"), sdktest.LogTo(&log)) {
-		t.Error("the job's result is not that of an attempt that was canceled with ErrDraining")
+	if sdktest.Run(t, cause, 0, sdktest.Replay("cause:drain"), sdktest.LogTo(&log)); !drained.Load() {
+		t.Error("no attempt was canceled with ErrDraining")
 	}
 	wantLogged(t, log, false, "never fired")
 }
 
 func TestDrain_FindsOneCheckThatIsSwallowed(t *testing.T) {
 	wantDrainFound(t, "mailing:drain", mailing, func(correct bool) sdktest.Scenario[int] {
+		var gaveUp atomic.Bool
 		handler := func(ctx context.Context, _ int) (int, error) {
 			for done := range 3 {
 				if err := ctx.Err(); err != nil && (correct || done < 2) {
 					return 0, err
-				} else if err != nil {
+				} else if done == 2 && (err != nil || gaveUp.Load()) {
+					gaveUp.Store(true)
 					return done, nil
 				}
 			}

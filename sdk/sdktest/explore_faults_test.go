@@ -306,24 +306,22 @@ func TestExplore_WarnsOfAFoldThatDependsOnItsGrouping(t *testing.T) {
 		return sdk.Fold(in, mean, sdk.After(sdk.Fold(in, add), sdk.FoldTo(in, length, add)))
 	})
 	in := []float64{0.1, 0.2, 0.3} // their sum is rounded differently in each grouping
-	var plain, run, explored string
+	var plain string
 	if sdktest.Run(t, flow, in, sdktest.LogTo(&plain)); calls.Load() != 3 {
-		t.Errorf("%d calls without the option", calls.Load())
+		t.Errorf("Run has made %d calls", calls.Load())
 	}
 	wantLogged(t, plain, true, "fold mean was not checked.*Explore")
-	sdktest.Run(t, flow, in, sdktest.Replay(""), sdktest.LogTo(&run))
-	sdktest.Explore(t, flow, in, func() sdktest.Scenario[float64] {
-		return sdktest.Scenario[float64]{Check: func(_ float64, err error) error { return err }}
-	}, sdktest.Replay(""), sdktest.LogTo(&explored))
-	for _, log := range []string{run, explored} {
-		wantLogged(t, log, true, "fold mean depends on its grouping")
-		wantLogged(t, log, false, "fold add", "fold length")
+	explore := func(in ...float64) (log string) {
+		sdktest.Explore(t, flow, in, func() sdktest.Scenario[float64] {
+			return sdktest.Scenario[float64]{Check: func(_ float64, err error) error { return err }}
+		}, sdktest.Replay(""), sdktest.LogTo(&log))
+		return log
 	}
-	var equal, timestamps string
-	sdktest.Run(t, flow, []float64{6, 6, 6}, sdktest.Replay(""), sdktest.LogTo(&equal))
-	wantLogged(t, equal, true, "fold mean was not checked: all its items are equal")
-	sdktest.Run(t, flow, []float64{1.8e9, 1.8e9 + 600, 1.8e9 + 7201}, sdktest.Replay(""), sdktest.LogTo(&timestamps))
-	wantLogged(t, timestamps, true, "fold mean depends on its grouping")
+	log := explore(in...)
+	wantLogged(t, log, true, "fold mean depends on its grouping")
+	wantLogged(t, log, false, "fold add", "fold length")
+	wantLogged(t, explore(6, 6, 6), true, "fold mean was not checked: all its items are equal")
+	wantLogged(t, explore(1.8e9, 1.8e9+600, 1.8e9+7201), true, "fold mean depends on its grouping")
 }
 
 func TestExplore_FindsARefundThatDoesNotVoidItsKey(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -89,7 +90,7 @@ func TestTry_FailedJob(t *testing.T) {
 		t.Fatalf("error %v", err)
 	}
 	want := &sdk.JobError{Job: job.Job, State: sdk.Failure, Step: "square", Shard: 2, Type: "*errors.errorString", Message: "no threes"}
-	if diff := cmp.Diff(want, job); diff != "" {
+	if diff := cmp.Diff(want, job, cmpopts.IgnoreUnexported(sdk.JobError{})); diff != "" {
 		t.Errorf("error (-want +got):\n%s", diff)
 	}
 }

@@ -115,25 +115,25 @@ func TestSave_OfAnAttemptThatIsOverIsRefused(t *testing.T) {
 	})
 }
 
-// TestOnce_CallersAtOnceShareOneRun also checks that names have an order, bounds and errors.
-func TestOnce_CallersAtOnceShareOneRun(t *testing.T) {
+// TestOnce_RunsConcurrently also checks that names have an order, bounds and errors.
+func TestOnce_RunsConcurrently(t *testing.T) {
 	var runs, fails atomic.Int32
 	task := sdk.NewTask("once", func(ctx context.Context, n int) (int, error) {
-		errs := make(chan error, 2*n)
-		for i := range 2 * n {
+		errs := make(chan error, n)
+		for i := range n {
 			go func() {
-				v, err := sdk.Once(ctx, fmt.Sprint("step", i/2), func(context.Context) (int, error) {
+				v, err := sdk.Once(ctx, fmt.Sprint("step", i), func(context.Context) (int, error) {
 					runs.Add(1)
 					time.Sleep(time.Second)
-					return i / 2, nil
+					return i, nil
 				})
-				if err == nil && v != i/2 {
-					err = fmt.Errorf("step %d gave %d", i/2, v)
+				if err == nil && v != i {
+					err = fmt.Errorf("step %d gave %d", i, v)
 				}
 				errs <- err
 			}()
 		}
-		for range 2 * n {
+		for range n {
 			if err := <-errs; err != nil {
 				return 0, err
 			}

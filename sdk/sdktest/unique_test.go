@@ -112,7 +112,8 @@ func TestCluster_ABatchCallbackRunsOnceAcrossFailovers(t *testing.T) {
 		time.Sleep(time.Second)
 		c.KillLeader()
 		status, err := b.Await(ctx)
-		if err != nil || status.State != "COMPLETE" || status.Total != size || status.Succeeded != size-1 || status.Failed != 1 || status.SuccessJob != "" {
+		if !errors.Is(err, sdk.ErrJobFailed) || status.State != "COMPLETE" || status.Total != size ||
+			status.Succeeded != size-1 || status.Failed != 1 || status.SuccessJob != "" {
 			t.Fatalf("%v, %v", status, err)
 		}
 		for job, want := range map[string]string{status.CompleteJob: fmt.Sprint("complete ", size-1, " 1 c"), status.DeathJob: "death 1 d"} {

@@ -209,7 +209,7 @@ func (e *effects) cancelBelow(c fsm.Candidate, s share) (losesChild bool) {
 		case detached && unfinished && !s.ifParentFails:
 			e.note(statusview.JobNotReached, child, s)
 		case detached:
-		case unfinished || child.State() == fsm.JobSuccess:
+		case unfinished || (child.State() == fsm.JobSuccess && !child.Committed()):
 			e.noteEnd(child, s)
 			if child.MayHaveChildren() && e.cancelBelow(child, s) && s.ifParentFails {
 				losesChild = true

@@ -20,7 +20,7 @@ func (c Checker) CheckJob(j *job.Job) {
 	}
 	want := newDeadJob(j, e, func(id uint32) string { return c.Machine.QueueByID(id).Name })
 	got := c.Machine.Stored().Get(want.key())
-	mayBeHandled := len(j.Opts.Parent) > 0 && c.Machine.State.Version >= meta.VersionHandledErrors
+	mayBeHandled := len(j.Opts.Parent) > 0 && c.Machine.Version() >= meta.VersionHandledErrors
 	if mayBeHandled && got == nil {
 		return
 	}

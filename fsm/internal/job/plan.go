@@ -112,8 +112,8 @@ func EachKind(g *dag.Graph, f func(name, types string)) {
 const shortAttemptMS = 1000
 
 // MustStartAtGrant reports whether a step's tasks must not be prefetched, because a timeout, a
-// crash limit or a unique key depends on when they start. The answer does not change during the
-// job's lifetime.
+// crash limit or a unique key depends on when they start. Only late task defaults change the
+// answer (package submit).
 func (j *Job) MustStartAtGrant(sp *StepPlan) bool {
 	if ms := AttemptTimeoutMS(&sp.Opts); (ms > 0 && ms < shortAttemptMS) || sp.Opts.QueueWaitMS > 0 {
 		return true

@@ -47,6 +47,9 @@ func (f function) makeFinal(h *job.Journal, n uint64) {
 		return
 	}
 	e.Final = true
+	if e.Kind == job.EntryCompensation && e.KeyGeneration == 0 { // a replay must rebuild its input
+		f.noteKeyGeneration(e)
+	}
 	if e.Undoable {
 		e.Undoable = false
 		h.Undoable--

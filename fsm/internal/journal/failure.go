@@ -170,7 +170,7 @@ func (a attempt) noteRejection(h *job.Journal, n uint64, e *job.Entry) {
 	e.NoEffect = h.Strict && !h.KeysReused && a.t.Since(meta.VersionRepair)
 }
 
-// noteKeyGeneration lets a repair name the idempotency key of the failed step e.
+// noteKeyGeneration records the idempotency key of a failed or committed step, which a retry changes.
 func (f function) noteKeyGeneration(e *job.Entry) {
 	if f.t.Since(meta.VersionRepair) {
 		e.KeyGeneration = 1 + f.j.TimesUndone(f.t, f.ref.Step, f.j.Plan.Steps[f.ref.Step].Step)

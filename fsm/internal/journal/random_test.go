@@ -339,7 +339,8 @@ func (h *history) giveUpStuck() (cmds []*fsmpb.Command) {
 		}
 		stuckSaga := j.Undo != nil && j.Undo.State == job.CompensationStuck
 		failedCompensation := !j.UndoOf.IsZero() && j.State != record.JobSuccess
-		leftEffect := j.State != record.JobSuccess && len(j.NotCompensated) > 0
+		listed, _ := v.NotCompensated(id)
+		leftEffect := j.State != record.JobSuccess && len(listed) > 0
 		if stuckSaga || failedCompensation || leftEffect {
 			cmds = append(cmds, fsmtest.Purge(id))
 		}

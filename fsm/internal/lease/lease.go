@@ -37,7 +37,8 @@ func GrantOf(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) txn.Grant 
 		Saved: tk.Saves > 0, Headers: j.Opts.GetHeaders(),
 		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: sp.Open, Undone: j.TimesUndone(t, ref.Step, sp.Step),
 		MayOverlap: mayOverlap(t, j, ref.Step, sp.Queue, sp.KindOf(ref)), AtMostOnce: sp.Opts.AtMostOnce, MaxAttempts: sp.Retry.MaxAttempts,
-		V12Rules: j.Steps[ref.Step].V12Rules, TickZone: j.Opts.GetTickZone(),
+		V12Rules: j.Steps[ref.Step].V12Rules, Paired: j.Plan.Steps[ref.Step].Step.Undo != nil,
+		TickZone: j.Opts.GetTickZone(),
 	}
 }
 

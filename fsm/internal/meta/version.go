@@ -167,10 +167,11 @@ const (
 	VersionUnreachable  = Version11 // FailTask.unreachable_ms
 	VersionRetryRecheck = Version11 // a retry that waits for a busy worker looks for a free one within seconds
 
-	VersionNoEffect    = Version12 // a worker states a rejection, and no error is judged by its text
-	VersionStepRules   = Version12 // job.Step.V12Rules
-	VersionCommit      = Version12 // WriteJournal.spent, commit and final
-	VersionErrorChains = Version12 // Error.chain
+	VersionNoEffect     = Version12 // a worker states a rejection, and no error is judged by its text
+	VersionLateSubSteps = Version12 // a sub-step is recorded after its attempt's timeout
+	VersionStepRules    = Version12 // job.Step.V12Rules
+	VersionCommit       = Version12 // WriteJournal.spent, commit and final
+	VersionErrorChains  = Version12 // Error.chain
 
 	VersionLateDefaults  = Version12 // job.Step.LacksDefaults
 	VersionKeepUncertain = Version12 // retention keeps a failed job that lists an uncompensated task

@@ -114,7 +114,16 @@ func ApplyLateDefaults(t *txn.Tx, j *job.Job, step uint32) {
 	encoded := dag.Encode(changed)
 	t.Spend(len(encoded) / txn.PickBytesPerCost)
 	if _, err := t.Graph(job.GraphHashOf(encoded), encoded); err == nil { // as in newResolvedDefaults
+		countForPrefetch(t, j, step, -1)
 		t.ReplaceGraph(j, encoded)
 		j.NoPrefetch = j.Plan.HasCrashLimitOne
+		countForPrefetch(t, j, step, 1)
+	}
+}
+
+// countForPrefetch accounts for the one entry that a step has in its lane before its first lease.
+func countForPrefetch(t *txn.Tx, j *job.Job, step uint32, delta int64) {
+	if sp := &j.Plan.Steps[step]; j.MustStartAtGrant(sp) {
+		t.Env.CountForPrefetch(t.Env.Names.Queues[sp.Queue], sp.Kind, true, delta)
 	}
 }

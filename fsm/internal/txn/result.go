@@ -125,6 +125,7 @@ type Grant struct {
 	MayOverlap bool
 	AtMostOnce bool // see dag.Options.AtMostOnce
 	V12Rules   bool // see job.Step.V12Rules
+	Paired     bool // the task has a compensation
 
 	MaxAttempts uint32 // of the retry policy
 	// Journal is set for a durable function that has one.

@@ -8,11 +8,10 @@ import (
 // GetsV12Rules returns job.Step.V12Rules for a step whose run is about to start.
 //
 // The rules change idempotency keys, and workers that disagreed about a key would repeat its effect.
-// So a step gets them only while no worker of an older SDK offers its task. A task with a
-// compensation never does, because that needs the task's own key.
+// So a step gets them only while no worker of an older SDK offers its task.
 func (t *Tx) GetsV12Rules(j *job.Job, step uint32) bool {
 	sp := &j.Plan.Steps[step]
-	if !t.Since(meta.VersionStepRules) || sp.Step.Waits() || sp.Step.Undo != nil {
+	if !t.Since(meta.VersionStepRules) || sp.Step.Waits() {
 		return false
 	}
 	kinds := t.Env.Names.Kinds

@@ -46,7 +46,8 @@
 //   - An operator cancels the job. Stopped raises the note to Unknown, so Due is true, and the
 //     compensation job runs "refund". When that job has succeeded, Compensated deletes the note.
 //   - The other attempts return errors too, and the job fails. The note is still Failed, so without
-//     UndoUncertain, Due is false and no refund runs. List shows "charge" with its idempotency key,
+//     the flag UndoUncertain, which SDKs set unless they are told to keep the effect,
+//     Due is false and no refund runs. List shows "charge" with its idempotency key,
 //     and Index adds the job to the index. If the job is an attached child, JobSettled also stores
 //     a report in each of its ancestors.
 //

@@ -157,6 +157,17 @@ func (c Candidate) HasEffects() bool {
 	return false
 }
 
+// Committed reports whether the job is a call that its function has made final.
+func (c Candidate) Committed() bool {
+	at, isChild := c.j.PlaceInParent()
+	if !isChild {
+		return false
+	}
+	function := record.TaskRef{Job: at.Job, Step: at.Step}
+	h := job.ReadJournal(c.z.v.Disk, function)
+	return at.Shard > 0 && at.Shard <= h.Committed && job.ReadEntry(c.z.v.Disk, function, at.Shard).Final
+}
+
 func (c Candidate) stepHasEffects(step *dag.Step, i uint32) bool {
 	switch s := &c.j.Steps[i]; {
 	case step.Function():

@@ -39,16 +39,17 @@ const (
 // attempt has stored, is acknowledged as Duplicate.
 func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
 	ref, fence, _, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
+	isLateSubStep := c.Slot > 0 && t.Since(meta.VersionLateSubSteps) // like a late result, it reports finished work
 	switch {
 	case refused != nil:
 		return txn.Answer{Refusal: refused}
 	case l == nil:
 		t.Env.State.Stale++
 		return txn.Reject(refusal.CodeStale, "the lease %s of task %s is no longer valid: stop this attempt", fence, ref)
-	case l.Revoked && l.Cause == job.CauseTimeout:
+	case l.Revoked && l.Cause == job.CauseTimeout && !isLateSubStep:
 		t.Env.State.Stale++
 		return txn.Reject(refusal.CodeStale, "the attempt of task %s timed out and its lease %s has expired: it can no longer save checkpoints", ref, fence)
-	case l.Revoked:
+	case l.Revoked && l.Cause != job.CauseTimeout:
 		return rejectAfterEnd(t, ref.Job, "save checkpoints")
 	case len(c.Data) == 0:
 		return txn.Reject(refusal.CodeInvalid, "the checkpoint is empty: send a JSON document, or null")

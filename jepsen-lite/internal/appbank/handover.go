@@ -23,17 +23,18 @@ func call(ctx context.Context, takes time.Duration) error {
 	}
 }
 
-// mailing is a task that sends 20 mails. Its bug is to return a result when its context ends.
+// mailing is a task that sends 20 mails. Its bug is to record a bounce when its context ends.
 func mailing(bug string) application {
 	const mails = 20
 	task := sdk.NewTask("mailing", func(ctx context.Context, order int) (sent int, _ error) {
 		for ; sent < mails; sent++ {
+			delivered := 1
 			if err := call(ctx, 20*time.Millisecond); err != nil && bug != "" {
-				break
+				delivered = 0
 			} else if err != nil {
 				return 0, err
 			}
-			if err := record(order, effect{Kind: "mails", Key: strconv.Itoa(sent), Value: 1}); err != nil {
+			if err := record(order, effect{Kind: "mails", Key: strconv.Itoa(sent), Value: delivered}); err != nil {
 				return 0, err
 			}
 		}

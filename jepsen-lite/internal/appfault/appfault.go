@@ -102,9 +102,9 @@ var All = []Info{{
 		"or a lock exists, mark work as done last, and give each effect an idempotency key (sdk.Key).",
 }, {
 	Kind: Drain, Brief: brief, Includes: []Kind{Move, Repeat, Interruption},
-	About: "cancels the context in the middle of a step, as a shutdown does; a result counts",
-	Fix: "A result counts even after the context has ended, so a step whose work is unfinished must return an " +
-		"error, such as the context's. The next attempt must then finish the half-done work.",
+	About: "cancels the context in the middle of a step, as a shutdown does",
+	Fix: "A stop is no failure of the work, so do not record it as one. Return the context's error, and let the " +
+		"next attempt finish the half-done work.",
 }, {
 	Kind: KillAfterSuccess, Brief: brief, Includes: []Kind{Move},
 	About: "kills the worker just after a step's success is committed",

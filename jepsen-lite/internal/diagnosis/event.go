@@ -95,7 +95,7 @@ func (e Event) sentence(name string) string {
 	case LostAck:
 		return "it was stored, but the acknowledgment of its submission was withheld"
 	case Drained:
-		return "a drain canceled the context of " + name + ", which returned an error" + again
+		return "a drain canceled the context of " + name + again
 	case DrainedSuccess:
 		return "a drain was sent to cancel the context of " + name + ", which still returned a result"
 	case KilledAfter:

@@ -4404,6 +4404,7 @@ type Assignment struct {
 	// The task follows the Go SDK's rules of cluster version 12 for sub-steps and functions. See
 	// docs/formats.md.
 	V12Rules      bool `protobuf:"varint,57,opt,name=v12_rules,json=v12Rules,proto3" json:"v12_rules,omitempty"`
+	Paired        bool `protobuf:"varint,59,opt,name=paired,proto3" json:"paired,omitempty"` // the task has a compensation
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4630,6 +4631,13 @@ func (x *Assignment) GetMaxAttempts() uint32 {
 func (x *Assignment) GetV12Rules() bool {
 	if x != nil {
 		return x.V12Rules
+	}
+	return false
+}
+
+func (x *Assignment) GetPaired() bool {
+	if x != nil {
+		return x.Paired
 	}
 	return false
 }
@@ -6029,7 +6037,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\rmarks_overlap\x18\x15 \x01(\bR\fmarksOverlap\x12\x1a\n" +
 	"\bjournals\x18\x16 \x01(\bR\bjournals\x12+\n" +
 	"\x11unstarted_reports\x18\x17 \x01(\bR\x10unstartedReports\x12\x1c\n" +
-	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\xa0\a\n" +
+	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\xb8\a\n" +
 	"\n" +
 	"Assignment\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
@@ -6063,7 +6071,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0fhard_timeout_ms\x18$ \x01(\x03R\rhardTimeoutMs\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05items\x12!\n" +
 	"\fmax_attempts\x18\x0f \x01(\rR\vmaxAttempts\x12\x1b\n" +
-	"\tv12_rules\x189 \x01(\bR\bv12Rules\x1a:\n" +
+	"\tv12_rules\x189 \x01(\bR\bv12Rules\x12\x16\n" +
+	"\x06paired\x18; \x01(\bR\x06paired\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc9\x01\n" +

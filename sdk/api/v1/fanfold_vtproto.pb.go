@@ -1839,6 +1839,18 @@ func (m *Assignment) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 			dAtA[i] = 0xd2
 		}
 	}
+	if m.Paired {
+		i--
+		if m.Paired {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x3
+		i--
+		dAtA[i] = 0xd8
+	}
 	if len(m.TickZone) > 0 {
 		i -= len(m.TickZone)
 		copy(dAtA[i:], m.TickZone)
@@ -3400,6 +3412,9 @@ func (m *Assignment) SizeVT() (n int) {
 	l = len(m.TickZone)
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Paired {
+		n += 3
 	}
 	if len(m.Items) > 0 {
 		for _, b := range m.Items {
@@ -8957,6 +8972,26 @@ func (m *Assignment) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 			}
 			m.TickZone = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 59:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Paired", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Paired = bool(v != 0)
 		case 90:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Items", wireType)

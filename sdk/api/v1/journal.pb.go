@@ -307,10 +307,11 @@ type JournalEntry struct {
 	// one. copied is then set too, which tells older workers the same.
 	Kept bool `protobuf:"varint,25,opt,name=kept,proto3" json:"kept,omitempty"`
 	// It is kept, and follows a failure that the retry runs again. A replay may never reach it.
-	Skippable     bool `protobuf:"varint,26,opt,name=skippable,proto3" json:"skippable,omitempty"`
-	Final         bool `protobuf:"varint,27,opt,name=final,proto3" json:"final,omitempty"`                       // see JournalWrite.final
-	Spent         bool `protobuf:"varint,28,opt,name=spent,proto3" json:"spent,omitempty"`                       // compensation: see JournalWrite.spent
-	NoEffect      bool `protobuf:"varint,29,opt,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"` // step: it was cleanly rejected at its only attempt
+	Skippable     bool   `protobuf:"varint,26,opt,name=skippable,proto3" json:"skippable,omitempty"`
+	Final         bool   `protobuf:"varint,27,opt,name=final,proto3" json:"final,omitempty"`                                      // see JournalWrite.final
+	Spent         bool   `protobuf:"varint,28,opt,name=spent,proto3" json:"spent,omitempty"`                                      // compensation: see JournalWrite.spent
+	NoEffect      bool   `protobuf:"varint,29,opt,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"`                // step: it was cleanly rejected at its only attempt
+	KeyGeneration uint32 `protobuf:"varint,59,opt,name=key_generation,json=keyGeneration,proto3" json:"key_generation,omitempty"` // committed compensation: 1 + the Assignment.undone of its step's key
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -546,6 +547,13 @@ func (x *JournalEntry) GetNoEffect() bool {
 		return x.NoEffect
 	}
 	return false
+}
+
+func (x *JournalEntry) GetKeyGeneration() uint32 {
+	if x != nil {
+		return x.KeyGeneration
+	}
+	return 0
 }
 
 type ListJournalRequest struct {
@@ -880,7 +888,7 @@ const file_v1_journal_proto_rawDesc = "" +
 	"\x0eBufferedSignal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\x04R\x05order\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\fR\x05value\"\x82\x06\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\"\xa9\x06\n" +
 	"\fJournalEntry\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -915,7 +923,8 @@ const file_v1_journal_proto_rawDesc = "" +
 	"\tskippable\x18\x1a \x01(\bR\tskippable\x12\x14\n" +
 	"\x05final\x18\x1b \x01(\bR\x05final\x12\x14\n" +
 	"\x05spent\x18\x1c \x01(\bR\x05spent\x12\x1b\n" +
-	"\tno_effect\x18\x1d \x01(\bR\bnoEffectB\v\n" +
+	"\tno_effect\x18\x1d \x01(\bR\bnoEffect\x12%\n" +
+	"\x0ekey_generation\x18; \x01(\rR\rkeyGenerationB\v\n" +
 	"\t_delay_ms\"\xb6\x02\n" +
 	"\x12ListJournalRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +

@@ -280,6 +280,13 @@ func (m *JournalEntry) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.KeyGeneration != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.KeyGeneration))
+		i--
+		dAtA[i] = 0x3
+		i--
+		dAtA[i] = 0xd8
+	}
 	if m.NoEffect {
 		i--
 		if m.NoEffect {
@@ -725,6 +732,9 @@ func (m *JournalEntry) SizeVT() (n int) {
 	}
 	if m.NoEffect {
 		n += 3
+	}
+	if m.KeyGeneration != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.KeyGeneration))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -2106,6 +2116,25 @@ func (m *JournalEntry) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				}
 			}
 			m.NoEffect = bool(v != 0)
+		case 59:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field KeyGeneration", wireType)
+			}
+			m.KeyGeneration = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.KeyGeneration |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

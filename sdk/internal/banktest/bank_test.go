@@ -20,7 +20,7 @@ const (
 
 var (
 	errReset    = errors.New("connection reset")
-	errDeclined = sdk.Permanent(errors.New("declined"))
+	errDeclined = sdk.NoEffect(errors.New("declined"))
 	errFrozen   = sdk.Permanent(errors.New("the account is frozen"))
 )
 

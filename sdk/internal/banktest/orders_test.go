@@ -84,7 +84,7 @@ func trade(t *testing.T, seed uint64) *shop {
 	_, units = s.build(1)
 	cluster.StartWorker(sdk.WorkerConfig{}, units...)
 
-	for _, away := range []time.Duration{time.Hour, 23 * time.Hour, 26 * time.Hour, 2 * day, 9 * day, day} {
+	for _, away := range []time.Duration{time.Hour, 23 * time.Hour, 26 * time.Hour, 2 * day, 9 * day, day, day} {
 		time.Sleep(away)
 		s.makeRounds()
 	}
@@ -145,6 +145,8 @@ func (s *shop) audit(seen map[string]int) {
 	}
 	for _, job := range s.unfinished() {
 		s.t.Errorf("job %s of workflow %s has not ended: %s", job.Id, job.Workflow, job.Activity.GetDetail())
+		explanation, _ := s.client.Explain(s.ctx, job.Id)
+		s.t.Log(explanation)
 	}
 }
 

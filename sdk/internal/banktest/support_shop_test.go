@@ -37,7 +37,7 @@ type trouble struct {
 }
 
 var troubles = []trouble{
-	{name: "rejected", err: sdk.Permanent(errors.New("no such postcode"))},
+	{name: "rejected", err: sdk.NoEffect(errors.New("no such postcode"))},
 	{name: "lost request", err: errReset},
 	{name: "lost response", booked: true, err: errReset},
 	{name: "gateway error", booked: true, err: sdk.Permanent(errors.New("carrier: status 502"))},

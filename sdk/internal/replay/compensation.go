@@ -40,7 +40,11 @@ func (x *Execution) NextKey(step, compensation string) string {
 		id.occurrence++
 	}
 	x.promised = append(x.promised, id)
-	return x.host().Key() + (&RunningStep{identity: id, run: x.run}).KeySuffix()
+	undone := x.host().Assignment().GetUndone()
+	if e := x.byName[identity{compensation, x.counts[compensation] + 1}]; e != nil && e.keyGeneration != 0 {
+		undone = e.keyGeneration - 1 // its step was committed before the job was retried
+	}
+	return x.host().Key(undone) + (&RunningStep{identity: id, run: x.run}).KeySuffix()
 }
 
 // Compensate registers a compensation for the next step with a name. The record has the graph of its

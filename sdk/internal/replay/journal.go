@@ -64,7 +64,8 @@ type Entry struct {
 	kept      bool // it is copied only in that a repair has changed the function's input since
 	skippable bool // it follows a failure that a repair has removed, so the function may never reach it
 
-	final, spent, noEffect bool // as in apiv1.JournalEntry
+	final, spent, noEffect bool   // as in apiv1.JournalEntry
+	keyGeneration          uint32 // likewise
 
 	question []byte // the ID of a question
 
@@ -151,7 +152,7 @@ func (x *Execution) merge(all []*apiv1.JournalEntry) {
 		if m.Number == x.written+1 {
 			x.add(&Entry{identity: identity{m.Name, m.Occurrence}, x: x, kind: m.Kind, sum: m.Sum,
 				added: m.Added, copied: m.Copied, delayMS: m.DelayMs, question: m.Question, Job: m.Job,
-				kept: m.Kept, skippable: m.Skippable, final: m.Final, spent: m.Spent})
+				kept: m.Kept, skippable: m.Skippable, final: m.Final, spent: m.Spent, keyGeneration: m.KeyGeneration})
 			x.written++
 			if m.Kind == kindCompensation && (!m.Copied || m.Kept) {
 				x.undoBytes += m.Size

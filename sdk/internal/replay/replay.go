@@ -24,8 +24,9 @@ type Host interface {
 	HasReplies() bool
 	// TakeReplies removes and returns the replies that the function has staged.
 	TakeReplies() []*apiv1.Reply
-	// Key returns the idempotency key of the function, to which a step adds its suffix.
-	Key() string
+	// Key returns the idempotency key that the function has after that many compensations. A step adds
+	// its suffix to it.
+	Key(undone uint32) string
 	// List completes q with the function's job and step, and sends it.
 	List(q *apiv1.ListJournalRequest) (*apiv1.ListJournalResponse, error)
 	// Read downloads the value of an entry.

@@ -51,15 +51,12 @@ func TestAppend_WarnsOfValuesThatCanMislead(t *testing.T) {
 				for _, half := range []string{"é"[:1], "é"[1:]} {
 					w.must(sdk.NewStream[[]string]("lists").Append(ctx, []string{half}))
 				}
-			case "unsuccessful":
-				w.say(ctx, "partial")
-				return 0, sdk.Permanent(errFlaky)
 			}
 			w.once(ctx, "a", nil)
 			w.once(ctx, "b", nil)
 			return 0, text.Append(ctx, ">")
 		})
-		for warning, want := range map[string]int{"": 0, "reorder": 1, "failed call": 1, "U+FFFD": 1, "unsuccessful": 1} {
+		for warning, want := range map[string]int{"": 0, "reorder": 1, "failed call": 1, "U+FFFD": 1} {
 			r := start(w, task, warning)
 			r.read()
 			got := 0

@@ -141,7 +141,7 @@ func TestRetry_WithdrawsTheValuesOfAPurgedChild(t *testing.T) {
 		child := sdk.NewWorkflow("child", func(n sdk.Ref[int]) sdk.Ref[int] { return sdk.Then(n, say) })
 		parent := sdk.NewWorkflow("parent", func(n sdk.Ref[[]int]) sdk.Ref[[]int] { return sdk.EachJob(n, child) })
 		r := start(w, parent, []int{1})
-		r.want("a", sdk.Failure)
+		r.want("", sdk.Failure)
 		w.must(w.Client().Purge(w.ctx, failed.Load().(string)))
 		w.must(w.Client().Retry(w.ctx, r.job))
 		r.want("a", sdk.Success)

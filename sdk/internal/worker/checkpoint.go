@@ -58,10 +58,12 @@ type savedState struct {
 	steps      map[string][]byte
 	seq        atomic.Uint64   // sequence number of the last save; streams read it without mu
 	taken      map[string]bool // the names of the calls of Once that run, or have returned a result
-	running    int             // those of them that have no result yet
-	step       string          // of a function: the latest one that has used the cache
-	owner      uint64          // identifies that step if the function is strict
-	outside    subStepScope    // used without mu
+
+	keyUsers sync.Map     // the Once that has asked for the key of a paired task or step, by that key
+	running  int          // those of them that have no result yet
+	step     string       // of a function: the latest one that has used the cache
+	owner    uint64       // identifies that step if the function is strict
+	outside  subStepScope // used without mu
 }
 
 // load fills the cache if it is not current. Precondition: saved.mu is held.

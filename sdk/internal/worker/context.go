@@ -71,11 +71,13 @@ func (a *Attempt) KeyIn(ctx context.Context) string {
 }
 
 // key returns the idempotency key of the attempt's task.
-func (a *Attempt) key() string {
+func (a *Attempt) key() string { return a.keyAfter(a.msg.Undone) }
+
+func (a *Attempt) keyAfter(undone uint32) string {
 	m := a.msg
 	key := m.Job + "/" + m.Step + "/" + strconv.FormatUint(m.Task.GetShard(), 10)
-	if m.Undone > 0 {
-		key += "/" + strconv.FormatUint(uint64(m.Undone), 10)
+	if undone > 0 {
+		key += "/" + strconv.FormatUint(uint64(undone), 10)
 	}
 	return key
 }

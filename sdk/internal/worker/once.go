@@ -8,6 +8,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
+	"github.com/fanfold/fanfold/sdk/internal/stopsignal"
 	"github.com/fanfold/fanfold/sdk/internal/streams"
 )
 
@@ -16,7 +17,9 @@ const maxSubSteps = 1000
 
 // Once returns a sub-step's recorded result, or runs it and records the result.
 func (a *Attempt) Once(ctx context.Context, name string, run func() ([]byte, error)) (doc []byte, err error) {
-	doc, recorded, err := a.takeName(ctx, name)
+	loading, release := stopsignal.Outlast(ctx)
+	doc, recorded, err := a.takeName(loading, name)
+	release()
 	if err != nil || recorded {
 		return doc, err
 	}
@@ -30,8 +33,13 @@ func (a *Attempt) Once(ctx context.Context, name string, run func() ([]byte, err
 			delete(k.taken, name)
 		}
 	}()
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
 	if doc, err = run(); err == nil {
-		doc, err = a.record(ctx, name, doc)
+		recording, release := stopsignal.Outlast(ctx)
+		defer release()
+		doc, err = a.record(recording, name, doc)
 	}
 	succeeded = err == nil
 	return doc, err
@@ -49,12 +57,16 @@ func (a *Attempt) takeName(ctx context.Context, name string) (doc []byte, record
 	permanent := a.Worker().Errors.Permanent
 	switch {
 	case k.taken[name] && !a.standalone:
-		return nil, false, permanent(fmt.Errorf(
-			"%w: this attempt has used the name before: give each sub-step its own, as with the index of its loop",
-			sdkerr.ErrInvalid))
+		err = permanent(fmt.Errorf(
+			"%w: the name %q was used before: give each Once its own, as with the index of its loop",
+			sdkerr.ErrInvalid, name))
+		stopsignal.Spoil(ctx, err)
+		return nil, false, err
 	case !recorded && len(k.steps)+k.running >= maxSubSteps: // before its effect, which could not be recorded
-		return nil, false, permanent(fmt.Errorf(
+		err = permanent(fmt.Errorf(
 			"%w: a task can record at most %d sub-steps: use Each for more", sdkerr.ErrTooLarge, maxSubSteps))
+		stopsignal.Spoil(ctx, err)
+		return nil, false, err
 	case !recorded:
 		k.running++
 	}
@@ -92,8 +104,7 @@ func (a *Attempt) scopeOf(ctx context.Context) *subStepScope {
 // SubStepSuffix returns what the running Once adds to the idempotency key of its task or step. It adds
 // nothing where a compensation looks for that key, or where older workers would not.
 func (a *Attempt) SubStepSuffix(ctx context.Context) string {
-	step, _ := replay.StepOf(ctx)
-	if !a.msg.V12Rules || (step != nil && step.Paired) {
+	if !a.msg.V12Rules {
 		return ""
 	}
 	// The function of a Once may use its caller's context instead of its own.
@@ -108,11 +119,43 @@ func (a *Attempt) SubStepSuffix(ctx context.Context) string {
 	if scope.name == "" {
 		return ""
 	}
+	if step, _ := replay.StepOf(ctx); a.msg.Paired || (step != nil && step.Paired) {
+		a.claimSharedKey(ctx, scope.name)
+		return ""
+	}
 	return "#" + scope.name
 }
 
+// sharedKeyError ends the function of a Once before it can use the key of another.
+type sharedKeyError struct{ error }
+
+// claimSharedKey returns only for the first Once that asks for the key of a paired task or step. A service
+// would take the request of a second for a duplicate, and skip its effect.
+func (a *Attempt) claimSharedKey(ctx context.Context, name string) {
+	first, _ := a.saved.keyUsers.LoadOrStore(a.KeyIn(ctx), name)
+	if first == name {
+		return
+	}
+	err := a.Worker().Errors.Permanent(fmt.Errorf(
+		"sdk: %w: Once %q and %q would share the key by which a compensation finds its effect: "+
+			"give each effect a task or step of its own, with its own compensation", sdkerr.ErrInvalid, first, name))
+	stopsignal.Spoil(ctx, err)
+	panic(sharedKeyError{err})
+}
+
 // InSubStep calls the function of a Once with a context that identifies it.
-func (a *Attempt) InSubStep(ctx context.Context, name string, fn func(context.Context) (any, error)) (any, error) {
+func (a *Attempt) InSubStep(
+	ctx context.Context, name string, fn func(context.Context) (any, error),
+) (result any, err error) {
+	defer func() {
+		switch v := recover().(type) {
+		case nil:
+		case sharedKeyError:
+			err = v.error
+		default:
+			panic(v)
+		}
+	}()
 	if w := a.output.Load(); w != nil && w.HasValuesOf(name) {
 		a.WarnOfMistake("Once runs again in the same attempt, so readers keep the stream values of its failed call: "+
 			"return its error, so that the next attempt withdraws them", "name", name)

@@ -153,7 +153,7 @@ func journalEntry(e fsm.JournalEntry, withValue bool) *apiv1.JournalEntry {
 		Number: e.Number, Kind: e.Kind.String(), Name: e.Name, Occurrence: e.Occurrence, State: "WAITING",
 		Size: e.Value.Size(), Winner: uint32(e.Winner), Sum: e.Sum, Added: e.Added,
 		Copied: e.Copied || e.Kept, Kept: e.Kept, Skippable: e.Skippable,
-		Final: e.Final, Spent: e.Spent, NoEffect: e.NoEffect,
+		Final: e.Final, Spent: e.Spent, NoEffect: e.NoEffect, KeyGeneration: e.KeyGeneration,
 	}
 	switch out.Kind {
 	case "call":

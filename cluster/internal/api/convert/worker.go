@@ -170,6 +170,7 @@ func (a *AssignmentBuffer) Fill(g *fsm.Grant, input []byte, large bool) *apiv1.A
 	m.MayOverlap, m.AtMostOnce = g.MayOverlap, g.AtMostOnce
 	m.TickZone = g.TickZone
 	m.V12Rules = g.V12Rules
+	m.Paired = g.Paired
 	m.Headers = g.Headers
 	m.Items = g.Items
 	return m

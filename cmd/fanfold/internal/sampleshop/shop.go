@@ -52,7 +52,7 @@ var (
 	charge  = sdk.NewTask("orders.charge", func(ctx context.Context, o order) (order, error) {
 		switch {
 		case o.ID%97 == 10:
-			return o, sdk.Permanent(fmt.Errorf("the card of order %d was declined", o.ID))
+			return o, sdk.NoEffect(fmt.Errorf("the card of order %d was declined", o.ID))
 		case o.ID%31 == 5 && sdk.Info(ctx).Attempt == 1:
 			return o, errors.New("payment gateway: 503 Service Unavailable")
 		}
@@ -60,7 +60,7 @@ var (
 	}, sdk.Retry(sdk.RetryPolicy{First: 20 * time.Second}))
 
 	checkout = sdk.NewWorkflow("checkout", func(o sdk.Ref[order]) sdk.Ref[order] {
-		reserved := sdk.Then(o, sdk.WithUndo(reserve, release).With(sdk.UndoUncertain()))
+		reserved := sdk.Then(o, sdk.WithUndo(reserve, release))
 		return sdk.Then(sdk.Then(reserved, charge), ship)
 	}, sdk.Queue("orders"))
 

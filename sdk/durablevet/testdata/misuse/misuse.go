@@ -91,6 +91,7 @@ func optionalDeadline(ctx context.Context, timeout time.Duration) {
 
 func deferred(ctx context.Context, future *durable.Future[int], question *durable.Question[bool]) {
 	defer durable.Call(ctx, flows.Task, 1) // want `^a deferred durable.Call does not run if the job is canceled`
+	defer durable.Commit(ctx)              // want `^a deferred durable.Commit`
 	defer flows.Use(ctx, 1)                // want `via flows.Use → durable.Step`
 	defer func() {
 		future.Cancel(ctx)
