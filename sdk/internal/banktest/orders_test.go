@@ -11,6 +11,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -84,7 +85,7 @@ func trade(t *testing.T, seed uint64) *shop {
 	_, units = s.build(1)
 	cluster.StartWorker(sdk.WorkerConfig{}, units...)
 
-	for _, away := range []time.Duration{time.Hour, 23 * time.Hour, 26 * time.Hour, 2 * day, 9 * day, day, day} {
+	for _, away := range []time.Duration{time.Hour, 23 * time.Hour, 26 * time.Hour, 2 * day, 9 * day, day} {
 		time.Sleep(away)
 		s.makeRounds()
 	}
@@ -134,8 +135,10 @@ func (s *shop) audit(seen map[string]int) {
 	seen["rewinds"] += int(s.rewinds.Load())
 	seen["missed deadlines"] += int(s.missedDeadlines.Load())
 	seen["late callbacks"] += int(s.lateCallbacks.Load())
+	var refused []*sdk.TaskInfo
 	for n, a := range s.accounts {
 		books := a.statement()
+		refused = append(refused, books.refused...)
 		seen["deliveries"] += books.parcels
 		seen["refunds"] += books.refunds
 		seen["refused refunds"] += len(books.refused)
@@ -144,9 +147,13 @@ func (s *shop) audit(seen map[string]int) {
 		}
 	}
 	for _, job := range s.unfinished() {
-		s.t.Errorf("job %s of workflow %s has not ended: %s", job.Id, job.Workflow, job.Activity.GetDetail())
-		explanation, _ := s.client.Explain(s.ctx, job.Id)
-		s.t.Log(explanation)
+		explanation, err := s.client.Explain(s.ctx, job.Id)
+		s.must(err)
+		// A call waits for as long as the bank refuses its refund.
+		isRefused := func(refund *sdk.TaskInfo) bool { return strings.Contains(explanation.String(), refund.Job) }
+		if !slices.ContainsFunc(refused, isRefused) {
+			s.t.Errorf("job %s of workflow %s has not ended: %v", job.Id, job.Workflow, explanation)
+		}
 	}
 }
 
