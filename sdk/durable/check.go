@@ -36,7 +36,7 @@ type Verdict string
 const (
 	Held       Verdict = "would be held"
 	Fails      Verdict = "would fail"
-	Deviates   Verdict = "would deviate"      // it continues, because an earlier release has recorded its run as lenient
+	Deviates   Verdict = "would deviate"      // it continues, because its run was recorded as lenient
 	LosesValue Verdict = "would lose a value" // it continues, but a field seems to have been renamed
 )
 

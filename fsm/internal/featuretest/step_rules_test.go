@@ -22,6 +22,7 @@ func TestStepRules_WaitForTheLastOlderWorker(t *testing.T) {
 	older := goWorker(1, nil)
 	submit := fsmtest.Submit("a", plainGraph(t), "1")
 	upgrade := kernel.FinishUpgrade(meta.Version12)
+	before := kernel.FinishUpgrade(meta.Version11)
 	for name, test := range map[string]struct {
 		commands []*fsmpb.Command
 		want     bool
@@ -30,7 +31,7 @@ func TestStepRules_WaitForTheLastOlderWorker(t *testing.T) {
 		"a newer one comes later":  {[]*fsmpb.Command{upgrade, submit, newer}, true},
 		"both":                     {[]*fsmpb.Command{upgrade, newer, older, submit}, false},
 		"an older one comes later": {[]*fsmpb.Command{upgrade, submit, older}, false},
-		"a job in flight":          {[]*fsmpb.Command{kernel.FinishUpgrade(meta.Version11), submit, upgrade, newer}, false},
+		"a job in flight":          {[]*fsmpb.Command{before, submit, upgrade, newer}, false},
 	} {
 		h := fsmtest.NewHarness(t)
 		var rules []bool

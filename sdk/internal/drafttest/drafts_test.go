@@ -129,7 +129,6 @@ type draft struct {
 	effects []string
 	// keeps has those that may follow a failure, besides an empty one. "*" stands for any.
 	keeps []string
-	skip  []string // faults that the program cannot be expected to survive
 }
 
 func task(fn sdk.Func[string, string], opts ...sdk.TaskOption) *sdk.Task[string, string] {
@@ -315,7 +314,9 @@ func functionDrafts() []draft {
 				return "", errors.New("both have failed")
 			})},
 		{name: "a function that a graph catches", in: "lost", effects: []string{""},
-			unit: graph(func(in sdk.Ref[string]) sdk.Ref[string] { return sdk.Then(sdk.ThenSettled(in, inner), ignore) })},
+			unit: graph(func(in sdk.Ref[string]) sdk.Ref[string] {
+				return sdk.Then(sdk.ThenSettled(in, inner), ignore)
+			})},
 		{name: "errors.Is on a step", effects: []string{"created"},
 			unit: function(func(ctx context.Context, _ string) (string, error) {
 				_, err := durable.Step(ctx, "find", func(context.Context) (int, error) {
@@ -351,11 +352,11 @@ func (d draft) check(hasFaults bool, err error) error {
 }
 
 // explore runs each draft without faults, and with the tag full under every fault.
-func explore(t *testing.T, drafts []draft) {
+func explore(t *testing.T, faults int, drafts []draft) {
 	for _, d := range drafts {
 		t.Run(d.name, func(t *testing.T) {
-			opts := []sdktest.Option{sdktest.SkipFaults(d.skip...)}
-			if testrun.Sized(0, 1) == 0 {
+			var opts []sdktest.Option
+			if faults == 0 {
 				opts = append(opts, sdktest.Replay(""))
 			}
 			runs := 0
@@ -371,7 +372,18 @@ func explore(t *testing.T, drafts []draft) {
 	}
 }
 
-func TestDrafts_StoppedHandlers(t *testing.T) { explore(t, stoppedDrafts()) }
-func TestDrafts_Sagas(t *testing.T)           { explore(t, sagaDrafts()) }
-func TestDrafts_Once(t *testing.T)            { explore(t, onceDrafts()) }
-func TestDrafts_Functions(t *testing.T)       { explore(t, functionDrafts()) }
+func TestDrafts_StoppedHandlers(t *testing.T) {
+	explore(t, testrun.Sized(0, 1), stoppedDrafts())
+}
+
+func TestDrafts_Sagas(t *testing.T) {
+	explore(t, testrun.Sized(0, 1), sagaDrafts())
+}
+
+func TestDrafts_Once(t *testing.T) {
+	explore(t, testrun.Sized(0, 1), onceDrafts())
+}
+
+func TestDrafts_Functions(t *testing.T) {
+	explore(t, testrun.Sized(0, 1), functionDrafts())
+}

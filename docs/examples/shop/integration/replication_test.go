@@ -39,7 +39,9 @@ func (u *unconfirmed) attempt(ctx context.Context) (result <-chan error) {
 	before := waitingCommits(u.bank.db)
 	ended := make(chan error, 1)
 	go func() { ended <- u.call(ctx) }()
-	eventually(u.bank.t, "the commit waits", func() bool { return len(ended) > 0 || waitingCommits(u.bank.db) > before })
+	eventually(u.bank.t, "the commit waits", func() bool {
+		return len(ended) > 0 || waitingCommits(u.bank.db) > before
+	})
 	return ended
 }
 
