@@ -159,7 +159,6 @@ func TestFunctions_Limits(t *testing.T) {
 			}
 			return sum, err
 		})
-		//lint:ignore SA1019 at this limit New fails the job, whereas Define holds it
 		timers := durable.Define("timers", func(ctx context.Context, n int) (int, error) {
 			for range n - 1 {
 				durable.After(ctx, time.Hour)

@@ -37,7 +37,6 @@ type slip struct {
 var (
 	drawSlip = sdk.NewRequest[string, slip]("chaos.draw")
 
-	//lint:ignore SA1019 upgrades start with the workers of 0.9, which declare it with New
 	desk = durable.Define("chaos.desk", func(ctx context.Context, n int) (int, error) {
 		for range requestsPerRun {
 			r, err := durable.Next(ctx, drawSlip.Signal).Get(ctx)
@@ -57,7 +56,6 @@ var (
 	echoToken = sdk.NewTask("chaos.echo", func(_ context.Context, token string) (string, error) { return token, nil }, tokenPolicy)
 
 	// relay returns whether each of its random tokens is the same as when a child job copied it.
-	//lint:ignore SA1019 upgrades start with the workers of 0.9, which declare it with New
 	relay = durable.Define("chaos.relay", func(ctx context.Context, _ string) (bool, error) {
 		for range 2 {
 			token, err := durable.Step(ctx, "token", func(context.Context) (string, error) { return rand.Text(), nil })
