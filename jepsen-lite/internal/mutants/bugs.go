@@ -79,6 +79,8 @@ var Bugs = []Bug{
 		Workload: "snapshot", Nemeses: []string{"kill-one"}, Caught: []string{"X1", "X3"}},
 	{Name: "snapskip", Law: 11, About: "a snapshot is restored without its timers",
 		Workload: "snapshot", Nemeses: []string{"kill-one"}, Caught: []string{"X1", "X4"}},
+	{Name: "newtoosoon", Law: 11, About: "a new version's behavior is enabled before the upgrade is finished",
+		Workload: "timers", Nemeses: []string{"upgrade"}, Caught: []string{"X1", "X4"}},
 	{Name: "staleread", Law: 12, About: "any node serves linearizable reads from its local state",
 		Workload: "register", Nemeses: []string{"pause-leader"}, Caught: []string{"C1"}},
 	{Name: "sharedverify", Law: 12, About: "a leader confirms its leadership only once",
