@@ -271,8 +271,9 @@ func TestHealthyCluster_HasNoSevereProblem(t *testing.T) {
 				s.must(err)
 				s.healthyFor(5 * time.Second)
 			}
-			p := s.listed("DEAD_JOBS")
-			s.contains(p.Title+p.Command, "100 failed jobs", "dead groups")
+			if all := s.problems(); len(all) > 0 {
+				s.Errorf("handled failures are listed: %v", all)
+			}
 		},
 		"deploys": func(s *site) {
 			units := []sdk.Registrable{s.task("export"), s.startFunction(100, 40*time.Second)}

@@ -93,11 +93,10 @@ func TestCluster_LateResultIsRejected(t *testing.T) {
 		c := sdktest.NewCluster(t, 1)
 		gate := make(chan int)
 		var runs atomic.Int32
-		causes := make(chan error, 1)
+		contexts := make(chan context.Context, 1)
 		task := sdk.NewTask("wait", func(ctx context.Context, n int) (int, error) {
 			if runs.Add(1) == 1 {
-				<-ctx.Done()
-				causes <- context.Cause(ctx)
+				contexts <- ctx // a handler that looked at it would have no result to send
 				return <-gate, nil
 			}
 			return n, nil
@@ -113,14 +112,14 @@ func TestCluster_LateResultIsRejected(t *testing.T) {
 		if got, err := job.Await(t.Context()); got != 7 || err != nil {
 			t.Errorf("got %d, %v", got, err)
 		}
-		if cause := <-causes; !errors.Is(cause, sdk.ErrLeaseLost) {
-			t.Errorf("cause %v", cause)
-		}
 		w.Rejoin()
 		gate <- 8
 		time.Sleep(5 * time.Second)
 		if got, err := job.Await(t.Context()); got != 7 || err != nil {
 			t.Errorf("after the late result: got %d, %v", got, err)
+		}
+		if cause := context.Cause(<-contexts); !errors.Is(cause, sdk.ErrLeaseLost) {
+			t.Errorf("cause %v", cause)
 		}
 		counters, err := c.Counters(t.Context())
 		if err != nil || counters.Stale != 1 || counters.Crashes != 1 || counters.Grants != 2 || counters.Completions != 1 {
