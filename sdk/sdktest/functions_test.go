@@ -190,8 +190,14 @@ func TestFunctions_Limits(t *testing.T) {
 		if n, err := run(timers, 25_000); n != 25_000 || err != nil {
 			t.Errorf("25,000 entries: %d, %v", n, err)
 		}
-		if _, err := run(timers, 25_001); err == nil || !strings.Contains(err.Error(), "at most 25000 entries: continue as new") {
-			t.Errorf("25,001 entries: %v", err)
+		held, err := timers.Submit(t.Context(), c.Client(), 25_001)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		explanation, err := c.Client().Explain(t.Context(), held.ID())
+		if err != nil || !strings.Contains(explanation.String(), "at most 25000 entries: continue as new") {
+			t.Errorf("25,001 entries: %v, %v", explanation, err)
 		}
 		if n, err := run(saga, 1001); n != 1001 || err != nil || undone.Load() != 0 { // more than one page
 			t.Errorf("1,001 compensations: %d, %v; %d have run", n, err, undone.Load())

@@ -11,9 +11,9 @@ import (
 )
 
 // A shutdown cancels an attempt's context, but unlike every other fault it leaves the attempt its
-// lease. So a handler that gives up and returns a result has succeeded with half of its work. A real
-// deploy does that only to steps that outlast half of the drain timeout, which a test's steps rarely
-// do. The leader therefore tells the worker to treat one attempt that way.
+// lease, and the handler may record the stop as a failure of its work. A real deploy does that only
+// to steps that outlast most of the drain timeout, which a test's steps rarely do. The leader
+// therefore tells the worker to treat one attempt that way.
 
 const (
 	// After a step's first drain, this share of its runs is drained, and at most one in drainPause.

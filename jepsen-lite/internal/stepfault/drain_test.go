@@ -30,10 +30,10 @@ func (w *world) waiter(name string, err error, options ...sdk.TaskOption) *sdk.T
 	}, options...)
 }
 
-func TestDrain_KeepsAResultAndRequeuesAnError(t *testing.T) {
+func TestDrain_RequeuesAResultAndAnError(t *testing.T) {
 	w := newWorld(t, plan{}, appfault.Drain)
 	wants := map[*sdk.Task[int, string]]string{
-		w.waiter("result", nil, oneAttempt):                  sdk.ErrDraining.Error(),
+		w.waiter("result", nil, oneAttempt):                  "ran again",
 		w.waiter("error", errors.New("stopped"), oneAttempt): "ran again",
 	}
 	var units []sdk.Registrable
