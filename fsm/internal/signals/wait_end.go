@@ -64,6 +64,9 @@ func reopenLinks(t *txn.Tx, j *job.Job, seq uint64) {
 	setClosedBy(t, j, seq, 0, func(*Link) bool { return true })
 }
 
+// scanKeys is how many lookups cost as much as opening a scan.
+const scanKeys = 4
+
 // setClosedBy changes the field closedBy of the selected links that have no answer.
 func setClosedBy(t *txn.Tx, j *job.Job, from, to uint64, selects func(*Link) bool) {
 	if !t.Since(meta.VersionLinksClose) {
@@ -80,7 +83,7 @@ func setClosedBy(t *txn.Tx, j *job.Job, from, to uint64, selects func(*Link) boo
 		keys = append(keys, bytes.Clone(k))
 		links = append(links, decodeLink(bytes.Clone(v)))
 	})
-	t.Spend(txn.KeyCost * len(links))
+	t.Spend(txn.KeyCost * (scanKeys + len(links)))
 	for i, l := range links {
 		if l.closes && l.Chosen == 0 && l.closedBy == from && selects(l) {
 			l.closedBy = to

@@ -5,13 +5,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fanfold/fanfold/fsm/internal/meta"
-
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
