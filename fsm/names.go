@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/kernel"
 	"github.com/fanfold/fanfold/fsm/internal/logentry"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/namespaces"
 	"github.com/fanfold/fanfold/fsm/internal/nodestats"
@@ -237,6 +238,7 @@ const (
 	SaveMax           = worker.MaxCheckpointBytes
 	ChunkBytes        = job.ChunkBytes
 	VersionManageJobs = meta.VersionManageJobs
+	VersionAnswers    = meta.VersionAnswers
 	VersionBounds     = meta.VersionBounds
 	VersionAudit      = meta.VersionAudit
 	// VersionDiskPause is the version from which SetDiskPause may be proposed.
@@ -487,6 +489,8 @@ type (
 	JournalEntry     = job.NumberedEntry
 	JournalExcerpt   = job.Excerpt
 	Repair           = job.Repair
+	RetryEffects     = view.RetryEffects
+	Questions        = manage.Questions
 	JournalEntryKind = job.EntryKind
 )
 

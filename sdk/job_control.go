@@ -41,15 +41,17 @@ func (c *Client) cancel(ctx context.Context, q *apiv1.CancelJobRequest) error {
 }
 
 // Retry runs the failed and canceled steps of a finished job again, and keeps those that succeeded.
-// It returns [ErrNotEnded] for an unfinished job. It logs a warning if the retry repeats effects that
-// were not compensated, such as the earlier runs of a loop, or if another job has taken its [JobKey].
+// It returns [ErrNotEnded] for an unfinished job. If the retry could repeat or skip an effect, it
+// returns [ErrConflict] until it has [Answers].
 //
 // If a race has failed, all its branches resume, except one whose fallback has already produced a
 // result or started a map, a fold or child jobs. A fold over a map starts over if the race had
 // continued without it.
 //
 //go:noinline
-func (c *Client) Retry(ctx context.Context, id string) error { return c.RetryFrom(ctx, id, "") }
+func (c *Client) Retry(ctx context.Context, id string, answers ...Answers) error {
+	return c.RetryFrom(ctx, id, "", answers...)
+}
 
 // RepairConfig says what [Client.Repair] corrects.
 type RepairConfig struct {
@@ -67,11 +69,11 @@ type RepairConfig struct {
 // makes a plain retry.
 //
 // A step whose input changes runs under a new idempotency key. So that it cannot have its effect twice,
-// Repair returns [ErrConflict] unless that step never started, was compensated, was clearly rejected
-// with a [Permanent] error, or is named in NoEffect. It also does so if no step would read the change.
+// Repair returns [ErrConflict] unless that step never started, was compensated, was rejected
+// with [NoEffect], or is named in cfg.NoEffect or an answer. It also does so if no step would read the change.
 // The error has the key to look up, or the step to correct.
-func (c *Client) Repair(ctx context.Context, id string, cfg RepairConfig) error {
-	q := &apiv1.RetryJobWithInputRequest{Id: id, Step: cfg.Step, NoEffect: cfg.NoEffect}
+func (c *Client) Repair(ctx context.Context, id string, cfg RepairConfig, answers ...Answers) error {
+	q := &apiv1.RetryJobWithInputRequest{Id: id, Step: cfg.Step, NoEffect: cfg.NoEffect, Answers: joinAnswers(answers)}
 	if cfg.Input != nil {
 		doc, err := c.document(reflect.TypeOf(cfg.Input), cfg.Input)
 		if err != nil {
@@ -90,20 +92,18 @@ func (c *Client) Repair(ctx context.Context, id string, cfg RepairConfig) error 
 }
 
 // RetryFrom is like [Client.Retry], but a durable function forgets the given journal entry and all
-// later ones, and runs them again. Steps keep their idempotency keys; calls become new jobs. The entry
+// later ones, and runs them again. A failed step keeps its key; calls become new jobs. The entry
 // is a number, a name, or "name#occurrence", after "step:" if the job has several functions.
 //
 // From version 8, it also rewinds a job that is held or whose step waits for a retry, and forgets
 // the step that has begun. For a called function that has failed, it retries the top-level job,
 // which resumes the call: await that job. A message that was sent is not sent again, and a changed
 // one holds the job until `fanfold job retry --resend`.
-//
-// A rewind can repeat successful calls and drop compensations. RetryFrom does so, and logs a warning
-// that names them. [Client.Explain] suggests a rewind only if there are none.
-func (c *Client) RetryFrom(ctx context.Context, id, entry string) error {
+func (c *Client) RetryFrom(ctx context.Context, id, entry string, answers ...Answers) error {
+	q := &apiv1.RetryJobRequest{Id: id, Namespace: c.cfg.Namespace, From: entry, Answers: joinAnswers(answers)}
 	var answer *apiv1.RetryJobResponse
 	err := c.mutate(ctx, "retry job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.RetryJob(ctx, &apiv1.RetryJobRequest{Id: id, Namespace: c.cfg.Namespace, From: entry})
+		res, err := api.RetryJob(ctx, q)
 		if err == nil {
 			answer = res
 		}
@@ -211,6 +211,23 @@ func WithInput(v any) ForkOption {
 	}
 }
 
+// WithAnswers permits a fork that could repeat an effect. A fork cannot keep a key.
+func WithAnswers(answers Answers) ForkOption {
+	return func(_ *Client, q *apiv1.ForkJobRequest) error {
+		q.Answers = joinAnswers([]Answers{answers})
+		return nil
+	}
+}
+
+// WithForce permits the fork of a failed child job, whose parent can then no longer be retried, or of a job
+// that was replaced before.
+func WithForce() ForkOption {
+	return func(_ *Client, q *apiv1.ForkJobRequest) error {
+		q.Force = true
+		return nil
+	}
+}
+
 // WithStepResult makes the fork use v as the result of an earlier step.
 func WithStepResult(step string, v any) ForkOption {
 	return func(c *Client, q *apiv1.ForkJobRequest) error {
@@ -236,8 +253,9 @@ func (c *Client) document(t reflect.Type, v any) ([]byte, error) {
 //
 // The fork runs the given step, every step after it, and every step that a retry would run again.
 // It reuses the results of the other steps, and does not compensate those if it fails. If the
-// step's name is "", every step runs. The original lists the fork, but can still be retried, which
-// does the work twice: to repair a failed job, use [Client.Repair].
+// step's name is "", every step runs. A fork has new idempotency keys, so it returns [ErrConflict]
+// for a step that may have had its effect, unless [WithAnswers] permits that. It replaces a failed or
+// canceled original, which can then no longer be retried. To correct an input, prefer [Client.Repair].
 //
 // from can also be a journal entry, as for [Client.RetryFrom]. The fork then takes over the entries
 // before it.
@@ -245,10 +263,6 @@ func (c *Client) document(t reflect.Type, v any) ([]byte, error) {
 // The losers of a race whose result is reused do not run, even with [LetRun]. A fork of a fork
 // cannot run the steps that the first fork reused or left out, nor decide their branches again. The
 // original lists its latest 20 forks.
-//
-// A fork cannot replace a job that is running, has succeeded or is a compensation, nor replace a
-// job with a new input that none of its steps reads. If a replacement fails, a second one replaces
-// both jobs, and a retry of the original marks the replacement as replaced.
 func (c *Client) Fork(ctx context.Context, id, from string, opts ...ForkOption) (newID string, err error) {
 	q := &apiv1.ForkJobRequest{Id: id, Namespace: c.cfg.Namespace, From: from, NewId: NewJobID()}
 	for _, o := range opts {
@@ -267,18 +281,14 @@ func (c *Client) Fork(ctx context.Context, id, from string, opts ...ForkOption) 
 // branches that were already decided stay decided.
 //
 // It returns [ErrConflict] if a step that reads the input is running, has processed a part of it as
-// a list, or may need it for compensation. A step that has been tried keeps its idempotency key, so a
-// service may ignore its new input; ChangeInput then logs a warning with that key.
-func (c *Client) ChangeInput(ctx context.Context, id string, v any) error {
-	return c.changeInput(ctx, id, "", v)
+// a list, or may need it for compensation. It also does so if no remaining step reads the input, and
+// until it has [Answers] for a step that was tried, whose service would ignore the new input.
+func (c *Client) ChangeInput(ctx context.Context, id string, v any, answers ...Answers) error {
+	return c.ChangeTaskInput(ctx, id, "", v, answers...)
 }
 
 // ChangeTaskInput replaces the input of one task that is queued, blocked or awaiting a retry.
-func (c *Client) ChangeTaskInput(ctx context.Context, id, step string, v any) error {
-	return c.changeInput(ctx, id, step, v)
-}
-
-func (c *Client) changeInput(ctx context.Context, id, step string, v any) error {
+func (c *Client) ChangeTaskInput(ctx context.Context, id, step string, v any, answers ...Answers) error {
 	doc, err := c.document(reflect.TypeOf(v), v)
 	if err != nil {
 		return fmt.Errorf("sdk: change the input of job %s: %w: %w", id, ErrInvalid, err)
@@ -289,10 +299,8 @@ func (c *Client) changeInput(ctx context.Context, id, step string, v any) error 
 	}
 	return c.mutate(ctx, "change the input of job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		q := &apiv1.ChangeInputRequest{Id: id, Namespace: c.cfg.Namespace, Step: step, Input: value}
-		res, err := api.ChangeInput(ctx, q)
-		if err == nil && res.Note != "" {
-			c.log.Warn(res.Note, "job", id)
-		}
+		q.Answers = joinAnswers(answers)
+		_, err := api.ChangeInput(ctx, q)
 		return err
 	}, nil)
 }

@@ -300,7 +300,7 @@ func (x Bulk_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Bulk_Action.Descriptor instead.
 func (Bulk_Action) EnumDescriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{50, 0}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{51, 0}
 }
 
 // Entry is the data of one Raft log entry, after one format byte (fsm.FormatEntry).
@@ -3137,6 +3137,7 @@ type RetryJob struct {
 	Input         []byte                 `protobuf:"bytes,4,opt,name=input,proto3" json:"input,omitempty"`                       // without from: the job's new input, as JSON; from version 10
 	Step          string                 `protobuf:"bytes,5,opt,name=step,proto3" json:"step,omitempty"`                         // with input: that is the input of this step; from version 11
 	NoEffect      []string               `protobuf:"bytes,6,rep,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"` // without from: steps that the operator has found to have had none; likewise
+	Answers       *Answers               `protobuf:"bytes,7,opt,name=answers,proto3" json:"answers,omitempty"`                   // from version 12
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3213,6 +3214,74 @@ func (x *RetryJob) GetNoEffect() []string {
 	return nil
 }
 
+func (x *RetryJob) GetAnswers() *Answers {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
+// Answers is as in package apiv1.
+type Answers struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NoEffect      []string               `protobuf:"bytes,1,rep,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"`
+	SameKey       []string               `protobuf:"bytes,2,rep,name=same_key,json=sameKey,proto3" json:"same_key,omitempty"`
+	Repeat        []string               `protobuf:"bytes,3,rep,name=repeat,proto3" json:"repeat,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Answers) Reset() {
+	*x = Answers{}
+	mi := &file_fsmpb_command_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Answers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Answers) ProtoMessage() {}
+
+func (x *Answers) ProtoReflect() protoreflect.Message {
+	mi := &file_fsmpb_command_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Answers.ProtoReflect.Descriptor instead.
+func (*Answers) Descriptor() ([]byte, []int) {
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Answers) GetNoEffect() []string {
+	if x != nil {
+		return x.NoEffect
+	}
+	return nil
+}
+
+func (x *Answers) GetSameKey() []string {
+	if x != nil {
+		return x.SameKey
+	}
+	return nil
+}
+
+func (x *Answers) GetRepeat() []string {
+	if x != nil {
+		return x.Repeat
+	}
+	return nil
+}
+
 type PurgeJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           []byte                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
@@ -3222,7 +3291,7 @@ type PurgeJob struct {
 
 func (x *PurgeJob) Reset() {
 	*x = PurgeJob{}
-	mi := &file_fsmpb_command_proto_msgTypes[21]
+	mi := &file_fsmpb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3234,7 +3303,7 @@ func (x *PurgeJob) String() string {
 func (*PurgeJob) ProtoMessage() {}
 
 func (x *PurgeJob) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[21]
+	mi := &file_fsmpb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3247,7 +3316,7 @@ func (x *PurgeJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeJob.ProtoReflect.Descriptor instead.
 func (*PurgeJob) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{21}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PurgeJob) GetJob() []byte {
@@ -3270,7 +3339,7 @@ type StartJob struct {
 
 func (x *StartJob) Reset() {
 	*x = StartJob{}
-	mi := &file_fsmpb_command_proto_msgTypes[22]
+	mi := &file_fsmpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3282,7 +3351,7 @@ func (x *StartJob) String() string {
 func (*StartJob) ProtoMessage() {}
 
 func (x *StartJob) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[22]
+	mi := &file_fsmpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3295,7 +3364,7 @@ func (x *StartJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartJob.ProtoReflect.Descriptor instead.
 func (*StartJob) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{22}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *StartJob) GetJob() []byte {
@@ -3340,7 +3409,7 @@ type PauseJob struct {
 
 func (x *PauseJob) Reset() {
 	*x = PauseJob{}
-	mi := &file_fsmpb_command_proto_msgTypes[23]
+	mi := &file_fsmpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3352,7 +3421,7 @@ func (x *PauseJob) String() string {
 func (*PauseJob) ProtoMessage() {}
 
 func (x *PauseJob) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[23]
+	mi := &file_fsmpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3365,7 +3434,7 @@ func (x *PauseJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseJob.ProtoReflect.Descriptor instead.
 func (*PauseJob) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{23}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PauseJob) GetJob() []byte {
@@ -3407,7 +3476,7 @@ type BindJob struct {
 
 func (x *BindJob) Reset() {
 	*x = BindJob{}
-	mi := &file_fsmpb_command_proto_msgTypes[24]
+	mi := &file_fsmpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3419,7 +3488,7 @@ func (x *BindJob) String() string {
 func (*BindJob) ProtoMessage() {}
 
 func (x *BindJob) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[24]
+	mi := &file_fsmpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3432,7 +3501,7 @@ func (x *BindJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindJob.ProtoReflect.Descriptor instead.
 func (*BindJob) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{24}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *BindJob) GetJob() []byte {
@@ -3465,7 +3534,7 @@ type TellJob struct {
 
 func (x *TellJob) Reset() {
 	*x = TellJob{}
-	mi := &file_fsmpb_command_proto_msgTypes[25]
+	mi := &file_fsmpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3477,7 +3546,7 @@ func (x *TellJob) String() string {
 func (*TellJob) ProtoMessage() {}
 
 func (x *TellJob) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[25]
+	mi := &file_fsmpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3490,7 +3559,7 @@ func (x *TellJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellJob.ProtoReflect.Descriptor instead.
 func (*TellJob) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{25}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TellJob) GetSession() uint64 {
@@ -3550,7 +3619,7 @@ type AppendStream struct {
 
 func (x *AppendStream) Reset() {
 	*x = AppendStream{}
-	mi := &file_fsmpb_command_proto_msgTypes[26]
+	mi := &file_fsmpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3562,7 +3631,7 @@ func (x *AppendStream) String() string {
 func (*AppendStream) ProtoMessage() {}
 
 func (x *AppendStream) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[26]
+	mi := &file_fsmpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3575,7 +3644,7 @@ func (x *AppendStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendStream.ProtoReflect.Descriptor instead.
 func (*AppendStream) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{26}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AppendStream) GetSession() uint64 {
@@ -3627,13 +3696,14 @@ type ChangeInput struct {
 	Job           []byte                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	Step          string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"` // the task's step; "" = the job's input
 	Input         *Value                 `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`
+	Answers       *Answers               `protobuf:"bytes,4,opt,name=answers,proto3" json:"answers,omitempty"` // from version 12
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChangeInput) Reset() {
 	*x = ChangeInput{}
-	mi := &file_fsmpb_command_proto_msgTypes[27]
+	mi := &file_fsmpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3645,7 +3715,7 @@ func (x *ChangeInput) String() string {
 func (*ChangeInput) ProtoMessage() {}
 
 func (x *ChangeInput) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[27]
+	mi := &file_fsmpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3658,7 +3728,7 @@ func (x *ChangeInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInput.ProtoReflect.Descriptor instead.
 func (*ChangeInput) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{27}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ChangeInput) GetJob() []byte {
@@ -3682,6 +3752,13 @@ func (x *ChangeInput) GetInput() *Value {
 	return nil
 }
 
+func (x *ChangeInput) GetAnswers() *Answers {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
 // SetMap changes the settings of a running map. An absent field is unchanged. Since version 3.
 type SetMap struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3695,7 +3772,7 @@ type SetMap struct {
 
 func (x *SetMap) Reset() {
 	*x = SetMap{}
-	mi := &file_fsmpb_command_proto_msgTypes[28]
+	mi := &file_fsmpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3707,7 +3784,7 @@ func (x *SetMap) String() string {
 func (*SetMap) ProtoMessage() {}
 
 func (x *SetMap) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[28]
+	mi := &file_fsmpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3720,7 +3797,7 @@ func (x *SetMap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMap.ProtoReflect.Descriptor instead.
 func (*SetMap) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{28}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetMap) GetJob() []byte {
@@ -3771,7 +3848,7 @@ type OpenSession struct {
 
 func (x *OpenSession) Reset() {
 	*x = OpenSession{}
-	mi := &file_fsmpb_command_proto_msgTypes[29]
+	mi := &file_fsmpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3783,7 +3860,7 @@ func (x *OpenSession) String() string {
 func (*OpenSession) ProtoMessage() {}
 
 func (x *OpenSession) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[29]
+	mi := &file_fsmpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3796,7 +3873,7 @@ func (x *OpenSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSession.ProtoReflect.Descriptor instead.
 func (*OpenSession) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{29}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *OpenSession) GetNamespace() string {
@@ -3899,7 +3976,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_fsmpb_command_proto_msgTypes[30]
+	mi := &file_fsmpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3911,7 +3988,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[30]
+	mi := &file_fsmpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3924,7 +4001,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{30}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Announce) GetSession() uint64 {
@@ -3979,7 +4056,7 @@ type TaskDefaults struct {
 
 func (x *TaskDefaults) Reset() {
 	*x = TaskDefaults{}
-	mi := &file_fsmpb_command_proto_msgTypes[31]
+	mi := &file_fsmpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3991,7 +4068,7 @@ func (x *TaskDefaults) String() string {
 func (*TaskDefaults) ProtoMessage() {}
 
 func (x *TaskDefaults) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[31]
+	mi := &file_fsmpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4004,7 +4081,7 @@ func (x *TaskDefaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskDefaults.ProtoReflect.Descriptor instead.
 func (*TaskDefaults) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{31}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TaskDefaults) GetTask() string {
@@ -4031,7 +4108,7 @@ type QueueSlots struct {
 
 func (x *QueueSlots) Reset() {
 	*x = QueueSlots{}
-	mi := &file_fsmpb_command_proto_msgTypes[32]
+	mi := &file_fsmpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4043,7 +4120,7 @@ func (x *QueueSlots) String() string {
 func (*QueueSlots) ProtoMessage() {}
 
 func (x *QueueSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[32]
+	mi := &file_fsmpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4056,7 +4133,7 @@ func (x *QueueSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueSlots.ProtoReflect.Descriptor instead.
 func (*QueueSlots) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{32}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *QueueSlots) GetQueue() string {
@@ -4083,7 +4160,7 @@ type TaskKind struct {
 
 func (x *TaskKind) Reset() {
 	*x = TaskKind{}
-	mi := &file_fsmpb_command_proto_msgTypes[33]
+	mi := &file_fsmpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4095,7 +4172,7 @@ func (x *TaskKind) String() string {
 func (*TaskKind) ProtoMessage() {}
 
 func (x *TaskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[33]
+	mi := &file_fsmpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4108,7 +4185,7 @@ func (x *TaskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskKind.ProtoReflect.Descriptor instead.
 func (*TaskKind) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{33}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TaskKind) GetName() string {
@@ -4136,7 +4213,7 @@ type CloseSession struct {
 
 func (x *CloseSession) Reset() {
 	*x = CloseSession{}
-	mi := &file_fsmpb_command_proto_msgTypes[34]
+	mi := &file_fsmpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4148,7 +4225,7 @@ func (x *CloseSession) String() string {
 func (*CloseSession) ProtoMessage() {}
 
 func (x *CloseSession) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[34]
+	mi := &file_fsmpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4161,7 +4238,7 @@ func (x *CloseSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSession.ProtoReflect.Descriptor instead.
 func (*CloseSession) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{34}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CloseSession) GetSession() uint64 {
@@ -4196,7 +4273,7 @@ type DrainSession struct {
 
 func (x *DrainSession) Reset() {
 	*x = DrainSession{}
-	mi := &file_fsmpb_command_proto_msgTypes[35]
+	mi := &file_fsmpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4208,7 +4285,7 @@ func (x *DrainSession) String() string {
 func (*DrainSession) ProtoMessage() {}
 
 func (x *DrainSession) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[35]
+	mi := &file_fsmpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4221,7 +4298,7 @@ func (x *DrainSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainSession.ProtoReflect.Descriptor instead.
 func (*DrainSession) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{35}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DrainSession) GetSession() uint64 {
@@ -4253,7 +4330,7 @@ type SetPrefetch struct {
 
 func (x *SetPrefetch) Reset() {
 	*x = SetPrefetch{}
-	mi := &file_fsmpb_command_proto_msgTypes[36]
+	mi := &file_fsmpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4265,7 +4342,7 @@ func (x *SetPrefetch) String() string {
 func (*SetPrefetch) ProtoMessage() {}
 
 func (x *SetPrefetch) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[36]
+	mi := &file_fsmpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4278,7 +4355,7 @@ func (x *SetPrefetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPrefetch.ProtoReflect.Descriptor instead.
 func (*SetPrefetch) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{36}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetPrefetch) GetSession() uint64 {
@@ -4321,7 +4398,7 @@ type BegunStep struct {
 
 func (x *BegunStep) Reset() {
 	*x = BegunStep{}
-	mi := &file_fsmpb_command_proto_msgTypes[37]
+	mi := &file_fsmpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4333,7 +4410,7 @@ func (x *BegunStep) String() string {
 func (*BegunStep) ProtoMessage() {}
 
 func (x *BegunStep) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[37]
+	mi := &file_fsmpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4346,7 +4423,7 @@ func (x *BegunStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BegunStep.ProtoReflect.Descriptor instead.
 func (*BegunStep) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{37}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *BegunStep) GetName() string {
@@ -4383,7 +4460,7 @@ type SetConnected struct {
 
 func (x *SetConnected) Reset() {
 	*x = SetConnected{}
-	mi := &file_fsmpb_command_proto_msgTypes[38]
+	mi := &file_fsmpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4395,7 +4472,7 @@ func (x *SetConnected) String() string {
 func (*SetConnected) ProtoMessage() {}
 
 func (x *SetConnected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[38]
+	mi := &file_fsmpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4408,7 +4485,7 @@ func (x *SetConnected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetConnected.ProtoReflect.Descriptor instead.
 func (*SetConnected) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{38}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetConnected) GetSession() uint64 {
@@ -4443,7 +4520,7 @@ type DetachSessions struct {
 
 func (x *DetachSessions) Reset() {
 	*x = DetachSessions{}
-	mi := &file_fsmpb_command_proto_msgTypes[39]
+	mi := &file_fsmpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4455,7 +4532,7 @@ func (x *DetachSessions) String() string {
 func (*DetachSessions) ProtoMessage() {}
 
 func (x *DetachSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[39]
+	mi := &file_fsmpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4468,7 +4545,7 @@ func (x *DetachSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DetachSessions.ProtoReflect.Descriptor instead.
 func (*DetachSessions) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{39}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DetachSessions) GetServingMs() int64 {
@@ -4490,7 +4567,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsmpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4502,7 +4579,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsmpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4515,7 +4592,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{40}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Fence) GetIndex() uint64 {
@@ -4544,7 +4621,7 @@ type TaskRef struct {
 
 func (x *TaskRef) Reset() {
 	*x = TaskRef{}
-	mi := &file_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsmpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4556,7 +4633,7 @@ func (x *TaskRef) String() string {
 func (*TaskRef) ProtoMessage() {}
 
 func (x *TaskRef) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsmpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4569,7 +4646,7 @@ func (x *TaskRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRef.ProtoReflect.Descriptor instead.
 func (*TaskRef) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{41}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TaskRef) GetJob() []byte {
@@ -4606,7 +4683,7 @@ type CompleteTask struct {
 
 func (x *CompleteTask) Reset() {
 	*x = CompleteTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsmpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4618,7 +4695,7 @@ func (x *CompleteTask) String() string {
 func (*CompleteTask) ProtoMessage() {}
 
 func (x *CompleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsmpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4631,7 +4708,7 @@ func (x *CompleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTask.ProtoReflect.Descriptor instead.
 func (*CompleteTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{42}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CompleteTask) GetSession() uint64 {
@@ -4681,7 +4758,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsmpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4693,7 +4770,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsmpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4706,7 +4783,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{43}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Reply) GetRequest() []byte {
@@ -4744,7 +4821,7 @@ type CompleteItems struct {
 
 func (x *CompleteItems) Reset() {
 	*x = CompleteItems{}
-	mi := &file_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsmpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4756,7 +4833,7 @@ func (x *CompleteItems) String() string {
 func (*CompleteItems) ProtoMessage() {}
 
 func (x *CompleteItems) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsmpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4769,7 +4846,7 @@ func (x *CompleteItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteItems.ProtoReflect.Descriptor instead.
 func (*CompleteItems) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{44}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CompleteItems) GetSession() uint64 {
@@ -4832,7 +4909,7 @@ type FailTask struct {
 
 func (x *FailTask) Reset() {
 	*x = FailTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[45]
+	mi := &file_fsmpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4844,7 +4921,7 @@ func (x *FailTask) String() string {
 func (*FailTask) ProtoMessage() {}
 
 func (x *FailTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[45]
+	mi := &file_fsmpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4857,7 +4934,7 @@ func (x *FailTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTask.ProtoReflect.Descriptor instead.
 func (*FailTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{45}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *FailTask) GetSession() uint64 {
@@ -5014,7 +5091,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_fsmpb_command_proto_msgTypes[46]
+	mi := &file_fsmpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5026,7 +5103,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[46]
+	mi := &file_fsmpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5039,7 +5116,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{46}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Error) GetType() string {
@@ -5101,7 +5178,7 @@ type ReleaseTask struct {
 
 func (x *ReleaseTask) Reset() {
 	*x = ReleaseTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[47]
+	mi := &file_fsmpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5113,7 +5190,7 @@ func (x *ReleaseTask) String() string {
 func (*ReleaseTask) ProtoMessage() {}
 
 func (x *ReleaseTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[47]
+	mi := &file_fsmpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5126,7 +5203,7 @@ func (x *ReleaseTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTask.ProtoReflect.Descriptor instead.
 func (*ReleaseTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{47}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReleaseTask) GetSession() uint64 {
@@ -5191,7 +5268,7 @@ type TimeOutTask struct {
 
 func (x *TimeOutTask) Reset() {
 	*x = TimeOutTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[48]
+	mi := &file_fsmpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5203,7 +5280,7 @@ func (x *TimeOutTask) String() string {
 func (*TimeOutTask) ProtoMessage() {}
 
 func (x *TimeOutTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[48]
+	mi := &file_fsmpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5216,7 +5293,7 @@ func (x *TimeOutTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeOutTask.ProtoReflect.Descriptor instead.
 func (*TimeOutTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{48}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TimeOutTask) GetSession() uint64 {
@@ -5259,7 +5336,7 @@ type StartRedrive struct {
 
 func (x *StartRedrive) Reset() {
 	*x = StartRedrive{}
-	mi := &file_fsmpb_command_proto_msgTypes[49]
+	mi := &file_fsmpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5271,7 +5348,7 @@ func (x *StartRedrive) String() string {
 func (*StartRedrive) ProtoMessage() {}
 
 func (x *StartRedrive) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[49]
+	mi := &file_fsmpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5284,7 +5361,7 @@ func (x *StartRedrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartRedrive.ProtoReflect.Descriptor instead.
 func (*StartRedrive) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{49}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *StartRedrive) GetId() []byte {
@@ -5358,13 +5435,14 @@ type Bulk struct {
 	CutoffMs      int64                  `protobuf:"varint,3,opt,name=cutoff_ms,json=cutoffMs,proto3" json:"cutoff_ms,omitempty"` // elapsed time after which no job counts; 0 = the operation's start
 	Resend        bool                   `protobuf:"varint,4,opt,name=resend,proto3" json:"resend,omitempty"`                     // REWIND: as in RetryJob
 	Descendants   bool                   `protobuf:"varint,5,opt,name=descendants,proto3" json:"descendants,omitempty"`           // PAUSE, RESUME, DELETE: also attached child jobs; from version 9
+	Answers       *Answers               `protobuf:"bytes,6,opt,name=answers,proto3" json:"answers,omitempty"`                    // RETRY, REWIND: for each job; from version 12
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Bulk) Reset() {
 	*x = Bulk{}
-	mi := &file_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsmpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5376,7 +5454,7 @@ func (x *Bulk) String() string {
 func (*Bulk) ProtoMessage() {}
 
 func (x *Bulk) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsmpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5389,7 +5467,7 @@ func (x *Bulk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bulk.ProtoReflect.Descriptor instead.
 func (*Bulk) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{50}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Bulk) GetAction() Bulk_Action {
@@ -5427,6 +5505,13 @@ func (x *Bulk) GetDescendants() bool {
 	return false
 }
 
+func (x *Bulk) GetAnswers() *Answers {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
 // AdvanceBulk applies a bulk operation to the jobs that the leader has found after its cursor.
 type AdvanceBulk struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5440,7 +5525,7 @@ type AdvanceBulk struct {
 
 func (x *AdvanceBulk) Reset() {
 	*x = AdvanceBulk{}
-	mi := &file_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsmpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5452,7 +5537,7 @@ func (x *AdvanceBulk) String() string {
 func (*AdvanceBulk) ProtoMessage() {}
 
 func (x *AdvanceBulk) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsmpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5465,7 +5550,7 @@ func (x *AdvanceBulk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceBulk.ProtoReflect.Descriptor instead.
 func (*AdvanceBulk) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{51}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *AdvanceBulk) GetId() []byte {
@@ -5511,7 +5596,7 @@ type BulkJob struct {
 
 func (x *BulkJob) Reset() {
 	*x = BulkJob{}
-	mi := &file_fsmpb_command_proto_msgTypes[52]
+	mi := &file_fsmpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5523,7 +5608,7 @@ func (x *BulkJob) String() string {
 func (*BulkJob) ProtoMessage() {}
 
 func (x *BulkJob) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[52]
+	mi := &file_fsmpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5536,7 +5621,7 @@ func (x *BulkJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BulkJob.ProtoReflect.Descriptor instead.
 func (*BulkJob) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{52}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *BulkJob) GetJob() []byte {
@@ -5596,7 +5681,7 @@ type DeadFilter struct {
 
 func (x *DeadFilter) Reset() {
 	*x = DeadFilter{}
-	mi := &file_fsmpb_command_proto_msgTypes[53]
+	mi := &file_fsmpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5608,7 +5693,7 @@ func (x *DeadFilter) String() string {
 func (*DeadFilter) ProtoMessage() {}
 
 func (x *DeadFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[53]
+	mi := &file_fsmpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5621,7 +5706,7 @@ func (x *DeadFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadFilter.ProtoReflect.Descriptor instead.
 func (*DeadFilter) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{53}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeadFilter) GetWorkflow() string {
@@ -5677,7 +5762,7 @@ type StopRedrive struct {
 
 func (x *StopRedrive) Reset() {
 	*x = StopRedrive{}
-	mi := &file_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsmpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5689,7 +5774,7 @@ func (x *StopRedrive) String() string {
 func (*StopRedrive) ProtoMessage() {}
 
 func (x *StopRedrive) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsmpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5702,7 +5787,7 @@ func (x *StopRedrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopRedrive.ProtoReflect.Descriptor instead.
 func (*StopRedrive) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{54}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *StopRedrive) GetId() []byte {
@@ -5730,7 +5815,7 @@ type DiscardJob struct {
 
 func (x *DiscardJob) Reset() {
 	*x = DiscardJob{}
-	mi := &file_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsmpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5742,7 +5827,7 @@ func (x *DiscardJob) String() string {
 func (*DiscardJob) ProtoMessage() {}
 
 func (x *DiscardJob) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsmpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5755,7 +5840,7 @@ func (x *DiscardJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardJob.ProtoReflect.Descriptor instead.
 func (*DiscardJob) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{55}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DiscardJob) GetJob() []byte {
@@ -5783,7 +5868,7 @@ type PutChunk struct {
 
 func (x *PutChunk) Reset() {
 	*x = PutChunk{}
-	mi := &file_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsmpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5795,7 +5880,7 @@ func (x *PutChunk) String() string {
 func (*PutChunk) ProtoMessage() {}
 
 func (x *PutChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsmpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5808,7 +5893,7 @@ func (x *PutChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunk.ProtoReflect.Descriptor instead.
 func (*PutChunk) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{56}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PutChunk) GetBlob() []byte {
@@ -5846,7 +5931,7 @@ type HashState struct {
 
 func (x *HashState) Reset() {
 	*x = HashState{}
-	mi := &file_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsmpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5858,7 +5943,7 @@ func (x *HashState) String() string {
 func (*HashState) ProtoMessage() {}
 
 func (x *HashState) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsmpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5871,7 +5956,7 @@ func (x *HashState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashState.ProtoReflect.Descriptor instead.
 func (*HashState) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{57}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *HashState) GetFrom() []byte {
@@ -5898,7 +5983,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsmpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5910,7 +5995,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsmpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5923,7 +6008,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{58}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *InitCluster) GetId() []byte {
@@ -5944,7 +6029,7 @@ type FinishUpgrade struct {
 
 func (x *FinishUpgrade) Reset() {
 	*x = FinishUpgrade{}
-	mi := &file_fsmpb_command_proto_msgTypes[59]
+	mi := &file_fsmpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5956,7 +6041,7 @@ func (x *FinishUpgrade) String() string {
 func (*FinishUpgrade) ProtoMessage() {}
 
 func (x *FinishUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[59]
+	mi := &file_fsmpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5969,7 +6054,7 @@ func (x *FinishUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgrade.ProtoReflect.Descriptor instead.
 func (*FinishUpgrade) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{59}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FinishUpgrade) GetVersion() uint32 {
@@ -5990,7 +6075,7 @@ type SetDiskPause struct {
 
 func (x *SetDiskPause) Reset() {
 	*x = SetDiskPause{}
-	mi := &file_fsmpb_command_proto_msgTypes[60]
+	mi := &file_fsmpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6002,7 +6087,7 @@ func (x *SetDiskPause) String() string {
 func (*SetDiskPause) ProtoMessage() {}
 
 func (x *SetDiskPause) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[60]
+	mi := &file_fsmpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6015,7 +6100,7 @@ func (x *SetDiskPause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDiskPause.ProtoReflect.Descriptor instead.
 func (*SetDiskPause) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{60}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SetDiskPause) GetPaused() bool {
@@ -6047,7 +6132,7 @@ type SetQueue struct {
 
 func (x *SetQueue) Reset() {
 	*x = SetQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[61]
+	mi := &file_fsmpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6059,7 +6144,7 @@ func (x *SetQueue) String() string {
 func (*SetQueue) ProtoMessage() {}
 
 func (x *SetQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[61]
+	mi := &file_fsmpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6072,7 +6157,7 @@ func (x *SetQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueue.ProtoReflect.Descriptor instead.
 func (*SetQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{61}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SetQueue) GetNamespace() string {
@@ -6163,7 +6248,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_fsmpb_command_proto_msgTypes[62]
+	mi := &file_fsmpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6175,7 +6260,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[62]
+	mi := &file_fsmpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6188,7 +6273,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{62}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Limit) GetNamespace() string {
@@ -6265,7 +6350,7 @@ type SetLimit struct {
 
 func (x *SetLimit) Reset() {
 	*x = SetLimit{}
-	mi := &file_fsmpb_command_proto_msgTypes[63]
+	mi := &file_fsmpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6277,7 +6362,7 @@ func (x *SetLimit) String() string {
 func (*SetLimit) ProtoMessage() {}
 
 func (x *SetLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[63]
+	mi := &file_fsmpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6290,7 +6375,7 @@ func (x *SetLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimit.ProtoReflect.Descriptor instead.
 func (*SetLimit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{63}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SetLimit) GetLimit() *Limit {
@@ -6310,7 +6395,7 @@ type DeleteLimit struct {
 
 func (x *DeleteLimit) Reset() {
 	*x = DeleteLimit{}
-	mi := &file_fsmpb_command_proto_msgTypes[64]
+	mi := &file_fsmpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6322,7 +6407,7 @@ func (x *DeleteLimit) String() string {
 func (*DeleteLimit) ProtoMessage() {}
 
 func (x *DeleteLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[64]
+	mi := &file_fsmpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6335,7 +6420,7 @@ func (x *DeleteLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLimit.ProtoReflect.Descriptor instead.
 func (*DeleteLimit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{64}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeleteLimit) GetLimit() *Limit {
@@ -6362,7 +6447,7 @@ type SaveTask struct {
 
 func (x *SaveTask) Reset() {
 	*x = SaveTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[65]
+	mi := &file_fsmpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6374,7 +6459,7 @@ func (x *SaveTask) String() string {
 func (*SaveTask) ProtoMessage() {}
 
 func (x *SaveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[65]
+	mi := &file_fsmpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6387,7 +6472,7 @@ func (x *SaveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveTask.ProtoReflect.Descriptor instead.
 func (*SaveTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{65}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SaveTask) GetSession() uint64 {
@@ -6480,7 +6565,7 @@ type WriteJournal struct {
 
 func (x *WriteJournal) Reset() {
 	*x = WriteJournal{}
-	mi := &file_fsmpb_command_proto_msgTypes[66]
+	mi := &file_fsmpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6492,7 +6577,7 @@ func (x *WriteJournal) String() string {
 func (*WriteJournal) ProtoMessage() {}
 
 func (x *WriteJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[66]
+	mi := &file_fsmpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6505,7 +6590,7 @@ func (x *WriteJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteJournal.ProtoReflect.Descriptor instead.
 func (*WriteJournal) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{66}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *WriteJournal) GetSession() uint64 {
@@ -6690,7 +6775,7 @@ type JournalRecord struct {
 
 func (x *JournalRecord) Reset() {
 	*x = JournalRecord{}
-	mi := &file_fsmpb_command_proto_msgTypes[67]
+	mi := &file_fsmpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6702,7 +6787,7 @@ func (x *JournalRecord) String() string {
 func (*JournalRecord) ProtoMessage() {}
 
 func (x *JournalRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[67]
+	mi := &file_fsmpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6715,7 +6800,7 @@ func (x *JournalRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalRecord.ProtoReflect.Descriptor instead.
 func (*JournalRecord) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{67}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *JournalRecord) GetKind() uint32 {
@@ -6863,7 +6948,7 @@ type JournalCut struct {
 
 func (x *JournalCut) Reset() {
 	*x = JournalCut{}
-	mi := &file_fsmpb_command_proto_msgTypes[68]
+	mi := &file_fsmpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6875,7 +6960,7 @@ func (x *JournalCut) String() string {
 func (*JournalCut) ProtoMessage() {}
 
 func (x *JournalCut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[68]
+	mi := &file_fsmpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6888,7 +6973,7 @@ func (x *JournalCut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalCut.ProtoReflect.Descriptor instead.
 func (*JournalCut) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{68}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *JournalCut) GetStep() string {
@@ -6922,7 +7007,7 @@ type JournalCase struct {
 
 func (x *JournalCase) Reset() {
 	*x = JournalCase{}
-	mi := &file_fsmpb_command_proto_msgTypes[69]
+	mi := &file_fsmpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6934,7 +7019,7 @@ func (x *JournalCase) String() string {
 func (*JournalCase) ProtoMessage() {}
 
 func (x *JournalCase) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[69]
+	mi := &file_fsmpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6947,7 +7032,7 @@ func (x *JournalCase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalCase.ProtoReflect.Descriptor instead.
 func (*JournalCase) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{69}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *JournalCase) GetEntry() uint64 {
@@ -6975,7 +7060,7 @@ type LogTask struct {
 
 func (x *LogTask) Reset() {
 	*x = LogTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[70]
+	mi := &file_fsmpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6987,7 +7072,7 @@ func (x *LogTask) String() string {
 func (*LogTask) ProtoMessage() {}
 
 func (x *LogTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[70]
+	mi := &file_fsmpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7000,7 +7085,7 @@ func (x *LogTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogTask.ProtoReflect.Descriptor instead.
 func (*LogTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{70}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *LogTask) GetSession() uint64 {
@@ -7029,7 +7114,7 @@ type TaskLines struct {
 
 func (x *TaskLines) Reset() {
 	*x = TaskLines{}
-	mi := &file_fsmpb_command_proto_msgTypes[71]
+	mi := &file_fsmpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7041,7 +7126,7 @@ func (x *TaskLines) String() string {
 func (*TaskLines) ProtoMessage() {}
 
 func (x *TaskLines) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[71]
+	mi := &file_fsmpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7054,7 +7139,7 @@ func (x *TaskLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLines.ProtoReflect.Descriptor instead.
 func (*TaskLines) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{71}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *TaskLines) GetFence() *Fence {
@@ -7096,7 +7181,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_fsmpb_command_proto_msgTypes[72]
+	mi := &file_fsmpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7108,7 +7193,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[72]
+	mi := &file_fsmpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7121,7 +7206,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{72}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *LogLine) GetTimeMs() int64 {
@@ -7162,7 +7247,7 @@ type ReceiveWebhook struct {
 
 func (x *ReceiveWebhook) Reset() {
 	*x = ReceiveWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[73]
+	mi := &file_fsmpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7174,7 +7259,7 @@ func (x *ReceiveWebhook) String() string {
 func (*ReceiveWebhook) ProtoMessage() {}
 
 func (x *ReceiveWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[73]
+	mi := &file_fsmpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7187,7 +7272,7 @@ func (x *ReceiveWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveWebhook.ProtoReflect.Descriptor instead.
 func (*ReceiveWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{73}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ReceiveWebhook) GetNamespace() string {
@@ -7250,7 +7335,7 @@ type PauseQueue struct {
 
 func (x *PauseQueue) Reset() {
 	*x = PauseQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[74]
+	mi := &file_fsmpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7262,7 +7347,7 @@ func (x *PauseQueue) String() string {
 func (*PauseQueue) ProtoMessage() {}
 
 func (x *PauseQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[74]
+	mi := &file_fsmpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7275,7 +7360,7 @@ func (x *PauseQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueue.ProtoReflect.Descriptor instead.
 func (*PauseQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{74}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *PauseQueue) GetNamespace() string {
@@ -7302,7 +7387,7 @@ type ResumeQueue struct {
 
 func (x *ResumeQueue) Reset() {
 	*x = ResumeQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[75]
+	mi := &file_fsmpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7314,7 +7399,7 @@ func (x *ResumeQueue) String() string {
 func (*ResumeQueue) ProtoMessage() {}
 
 func (x *ResumeQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[75]
+	mi := &file_fsmpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7327,7 +7412,7 @@ func (x *ResumeQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueue.ProtoReflect.Descriptor instead.
 func (*ResumeQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{75}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ResumeQueue) GetNamespace() string {
@@ -7355,7 +7440,7 @@ type DrainQueue struct {
 
 func (x *DrainQueue) Reset() {
 	*x = DrainQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[76]
+	mi := &file_fsmpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7367,7 +7452,7 @@ func (x *DrainQueue) String() string {
 func (*DrainQueue) ProtoMessage() {}
 
 func (x *DrainQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[76]
+	mi := &file_fsmpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7380,7 +7465,7 @@ func (x *DrainQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainQueue.ProtoReflect.Descriptor instead.
 func (*DrainQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{76}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DrainQueue) GetNamespace() string {
@@ -7407,7 +7492,7 @@ type UndrainQueue struct {
 
 func (x *UndrainQueue) Reset() {
 	*x = UndrainQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[77]
+	mi := &file_fsmpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7419,7 +7504,7 @@ func (x *UndrainQueue) String() string {
 func (*UndrainQueue) ProtoMessage() {}
 
 func (x *UndrainQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[77]
+	mi := &file_fsmpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7432,7 +7517,7 @@ func (x *UndrainQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainQueue.ProtoReflect.Descriptor instead.
 func (*UndrainQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{77}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *UndrainQueue) GetNamespace() string {
@@ -7460,7 +7545,7 @@ type PurgeQueue struct {
 
 func (x *PurgeQueue) Reset() {
 	*x = PurgeQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[78]
+	mi := &file_fsmpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7472,7 +7557,7 @@ func (x *PurgeQueue) String() string {
 func (*PurgeQueue) ProtoMessage() {}
 
 func (x *PurgeQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[78]
+	mi := &file_fsmpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7485,7 +7570,7 @@ func (x *PurgeQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueue.ProtoReflect.Descriptor instead.
 func (*PurgeQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{78}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *PurgeQueue) GetNamespace() string {
@@ -7513,7 +7598,7 @@ type DeleteQueue struct {
 
 func (x *DeleteQueue) Reset() {
 	*x = DeleteQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[79]
+	mi := &file_fsmpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7525,7 +7610,7 @@ func (x *DeleteQueue) String() string {
 func (*DeleteQueue) ProtoMessage() {}
 
 func (x *DeleteQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[79]
+	mi := &file_fsmpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7538,7 +7623,7 @@ func (x *DeleteQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueue.ProtoReflect.Descriptor instead.
 func (*DeleteQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{79}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DeleteQueue) GetNamespace() string {
@@ -7566,7 +7651,7 @@ type DeleteWorkflow struct {
 
 func (x *DeleteWorkflow) Reset() {
 	*x = DeleteWorkflow{}
-	mi := &file_fsmpb_command_proto_msgTypes[80]
+	mi := &file_fsmpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7578,7 +7663,7 @@ func (x *DeleteWorkflow) String() string {
 func (*DeleteWorkflow) ProtoMessage() {}
 
 func (x *DeleteWorkflow) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[80]
+	mi := &file_fsmpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7591,7 +7676,7 @@ func (x *DeleteWorkflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteWorkflow.ProtoReflect.Descriptor instead.
 func (*DeleteWorkflow) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{80}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *DeleteWorkflow) GetNamespace() string {
@@ -7618,7 +7703,7 @@ type SetBudget struct {
 
 func (x *SetBudget) Reset() {
 	*x = SetBudget{}
-	mi := &file_fsmpb_command_proto_msgTypes[81]
+	mi := &file_fsmpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7630,7 +7715,7 @@ func (x *SetBudget) String() string {
 func (*SetBudget) ProtoMessage() {}
 
 func (x *SetBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[81]
+	mi := &file_fsmpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7643,7 +7728,7 @@ func (x *SetBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudget.ProtoReflect.Descriptor instead.
 func (*SetBudget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{81}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *SetBudget) GetBudget() *Budget {
@@ -7664,7 +7749,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_fsmpb_command_proto_msgTypes[82]
+	mi := &file_fsmpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7676,7 +7761,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[82]
+	mi := &file_fsmpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7689,7 +7774,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{82}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Budget) GetJobs() uint64 {
@@ -7719,7 +7804,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7731,7 +7816,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7744,7 +7829,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Retention) GetAgeMs() int64 {
@@ -7793,7 +7878,7 @@ type SendSignal struct {
 
 func (x *SendSignal) Reset() {
 	*x = SendSignal{}
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7805,7 +7890,7 @@ func (x *SendSignal) String() string {
 func (*SendSignal) ProtoMessage() {}
 
 func (x *SendSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7818,7 +7903,7 @@ func (x *SendSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendSignal.ProtoReflect.Descriptor instead.
 func (*SendSignal) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SendSignal) GetNamespace() string {
@@ -7932,7 +8017,7 @@ type CreateLink struct {
 
 func (x *CreateLink) Reset() {
 	*x = CreateLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[85]
+	mi := &file_fsmpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7944,7 +8029,7 @@ func (x *CreateLink) String() string {
 func (*CreateLink) ProtoMessage() {}
 
 func (x *CreateLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[85]
+	mi := &file_fsmpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7957,7 +8042,7 @@ func (x *CreateLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateLink.ProtoReflect.Descriptor instead.
 func (*CreateLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *CreateLink) GetNamespace() string {
@@ -8042,7 +8127,7 @@ type QuestionRef struct {
 
 func (x *QuestionRef) Reset() {
 	*x = QuestionRef{}
-	mi := &file_fsmpb_command_proto_msgTypes[86]
+	mi := &file_fsmpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8054,7 +8139,7 @@ func (x *QuestionRef) String() string {
 func (*QuestionRef) ProtoMessage() {}
 
 func (x *QuestionRef) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[86]
+	mi := &file_fsmpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8067,7 +8152,7 @@ func (x *QuestionRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuestionRef.ProtoReflect.Descriptor instead.
 func (*QuestionRef) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{86}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *QuestionRef) GetStep() uint32 {
@@ -8102,7 +8187,7 @@ type Choice struct {
 
 func (x *Choice) Reset() {
 	*x = Choice{}
-	mi := &file_fsmpb_command_proto_msgTypes[87]
+	mi := &file_fsmpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8114,7 +8199,7 @@ func (x *Choice) String() string {
 func (*Choice) ProtoMessage() {}
 
 func (x *Choice) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[87]
+	mi := &file_fsmpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8127,7 +8212,7 @@ func (x *Choice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choice.ProtoReflect.Descriptor instead.
 func (*Choice) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{87}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Choice) GetLabel() string {
@@ -8156,7 +8241,7 @@ type UseLink struct {
 
 func (x *UseLink) Reset() {
 	*x = UseLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[88]
+	mi := &file_fsmpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8168,7 +8253,7 @@ func (x *UseLink) String() string {
 func (*UseLink) ProtoMessage() {}
 
 func (x *UseLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[88]
+	mi := &file_fsmpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8181,7 +8266,7 @@ func (x *UseLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseLink.ProtoReflect.Descriptor instead.
 func (*UseLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{88}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *UseLink) GetJob() []byte {
@@ -8221,7 +8306,7 @@ type SetToken struct {
 
 func (x *SetToken) Reset() {
 	*x = SetToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[89]
+	mi := &file_fsmpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8233,7 +8318,7 @@ func (x *SetToken) String() string {
 func (*SetToken) ProtoMessage() {}
 
 func (x *SetToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[89]
+	mi := &file_fsmpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8246,7 +8331,7 @@ func (x *SetToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetToken.ProtoReflect.Descriptor instead.
 func (*SetToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{89}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SetToken) GetName() string {
@@ -8308,7 +8393,7 @@ type DeleteToken struct {
 
 func (x *DeleteToken) Reset() {
 	*x = DeleteToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[90]
+	mi := &file_fsmpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8320,7 +8405,7 @@ func (x *DeleteToken) String() string {
 func (*DeleteToken) ProtoMessage() {}
 
 func (x *DeleteToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[90]
+	mi := &file_fsmpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8333,7 +8418,7 @@ func (x *DeleteToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteToken.ProtoReflect.Descriptor instead.
 func (*DeleteToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{90}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *DeleteToken) GetName() string {
@@ -8354,7 +8439,7 @@ type SetNodeRemoved struct {
 
 func (x *SetNodeRemoved) Reset() {
 	*x = SetNodeRemoved{}
-	mi := &file_fsmpb_command_proto_msgTypes[91]
+	mi := &file_fsmpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8366,7 +8451,7 @@ func (x *SetNodeRemoved) String() string {
 func (*SetNodeRemoved) ProtoMessage() {}
 
 func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[91]
+	mi := &file_fsmpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8379,7 +8464,7 @@ func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeRemoved.ProtoReflect.Descriptor instead.
 func (*SetNodeRemoved) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{91}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *SetNodeRemoved) GetNode() string {
@@ -8642,14 +8727,19 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\tCancelJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12'\n" +
-	"\x0fno_compensation\x18\x03 \x01(\bR\x0enoCompensation\"\xab\x01\n" +
+	"\x0fno_compensation\x18\x03 \x01(\bR\x0enoCompensation\"\xde\x01\n" +
 	"\bRetryJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12.\n" +
 	"\x04from\x18\x02 \x01(\v2\x1a.fanfold.fsm.v1.JournalCutR\x04from\x12\x16\n" +
 	"\x06resend\x18\x03 \x01(\bR\x06resend\x12\x14\n" +
 	"\x05input\x18\x04 \x01(\fR\x05input\x12\x12\n" +
 	"\x04step\x18\x05 \x01(\tR\x04step\x12\x1b\n" +
-	"\tno_effect\x18\x06 \x03(\tR\bnoEffect\"\x1c\n" +
+	"\tno_effect\x18\x06 \x03(\tR\bnoEffect\x121\n" +
+	"\aanswers\x18\a \x01(\v2\x17.fanfold.fsm.v1.AnswersR\aanswers\"Y\n" +
+	"\aAnswers\x12\x1b\n" +
+	"\tno_effect\x18\x01 \x03(\tR\bnoEffect\x12\x19\n" +
+	"\bsame_key\x18\x02 \x03(\tR\asameKey\x12\x16\n" +
+	"\x06repeat\x18\x03 \x03(\tR\x06repeat\"\x1c\n" +
 	"\bPurgeJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\"z\n" +
 	"\bStartJob\x12\x10\n" +
@@ -8683,11 +8773,12 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\x12\x1a\n" +
 	"\bsequence\x18\x04 \x01(\x04R\bsequence\x125\n" +
 	"\abatches\x18\x05 \x03(\v2\x1b.fanfold.fsm.v1.StreamBatchR\abatches\x12\x1a\n" +
-	"\boverflow\x18\x06 \x01(\bR\boverflow\"`\n" +
+	"\boverflow\x18\x06 \x01(\bR\boverflow\"\x93\x01\n" +
 	"\vChangeInput\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12+\n" +
-	"\x05input\x18\x03 \x01(\v2\x15.fanfold.fsm.v1.ValueR\x05input\"\x95\x01\n" +
+	"\x05input\x18\x03 \x01(\v2\x15.fanfold.fsm.v1.ValueR\x05input\x121\n" +
+	"\aanswers\x18\x04 \x01(\v2\x17.fanfold.fsm.v1.AnswersR\aanswers\"\x95\x01\n" +
 	"\x06SetMap\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12&\n" +
@@ -8826,13 +8917,14 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\adiscard\x18\x06 \x01(\bR\adiscard\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1b\n" +
 	"\ttop_level\x18\b \x01(\bR\btopLevel\x12(\n" +
-	"\x04bulk\x18\t \x01(\v2\x14.fanfold.fsm.v1.BulkR\x04bulk\"\xa7\x02\n" +
+	"\x04bulk\x18\t \x01(\v2\x14.fanfold.fsm.v1.BulkR\x04bulk\"\xda\x02\n" +
 	"\x04Bulk\x123\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x1b.fanfold.fsm.v1.Bulk.ActionR\x06action\x12\x18\n" +
 	"\arequest\x18\x02 \x01(\fR\arequest\x12\x1b\n" +
 	"\tcutoff_ms\x18\x03 \x01(\x03R\bcutoffMs\x12\x16\n" +
 	"\x06resend\x18\x04 \x01(\bR\x06resend\x12 \n" +
-	"\vdescendants\x18\x05 \x01(\bR\vdescendants\"y\n" +
+	"\vdescendants\x18\x05 \x01(\bR\vdescendants\x121\n" +
+	"\aanswers\x18\x06 \x01(\v2\x17.fanfold.fsm.v1.AnswersR\aanswers\"y\n" +
 	"\x06Action\x12\x0f\n" +
 	"\vUNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
@@ -9134,7 +9226,7 @@ func file_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 97)
+var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 98)
 var file_fsmpb_command_proto_goTypes = []any{
 	(Missed)(0),               // 0: fanfold.fsm.v1.Missed
 	(Overlap)(0),              // 1: fanfold.fsm.v1.Overlap
@@ -9162,252 +9254,256 @@ var file_fsmpb_command_proto_goTypes = []any{
 	(*BackfillSchedule)(nil),  // 23: fanfold.fsm.v1.BackfillSchedule
 	(*CancelJob)(nil),         // 24: fanfold.fsm.v1.CancelJob
 	(*RetryJob)(nil),          // 25: fanfold.fsm.v1.RetryJob
-	(*PurgeJob)(nil),          // 26: fanfold.fsm.v1.PurgeJob
-	(*StartJob)(nil),          // 27: fanfold.fsm.v1.StartJob
-	(*PauseJob)(nil),          // 28: fanfold.fsm.v1.PauseJob
-	(*BindJob)(nil),           // 29: fanfold.fsm.v1.BindJob
-	(*TellJob)(nil),           // 30: fanfold.fsm.v1.TellJob
-	(*AppendStream)(nil),      // 31: fanfold.fsm.v1.AppendStream
-	(*ChangeInput)(nil),       // 32: fanfold.fsm.v1.ChangeInput
-	(*SetMap)(nil),            // 33: fanfold.fsm.v1.SetMap
-	(*OpenSession)(nil),       // 34: fanfold.fsm.v1.OpenSession
-	(*Announce)(nil),          // 35: fanfold.fsm.v1.Announce
-	(*TaskDefaults)(nil),      // 36: fanfold.fsm.v1.TaskDefaults
-	(*QueueSlots)(nil),        // 37: fanfold.fsm.v1.QueueSlots
-	(*TaskKind)(nil),          // 38: fanfold.fsm.v1.TaskKind
-	(*CloseSession)(nil),      // 39: fanfold.fsm.v1.CloseSession
-	(*DrainSession)(nil),      // 40: fanfold.fsm.v1.DrainSession
-	(*SetPrefetch)(nil),       // 41: fanfold.fsm.v1.SetPrefetch
-	(*BegunStep)(nil),         // 42: fanfold.fsm.v1.BegunStep
-	(*SetConnected)(nil),      // 43: fanfold.fsm.v1.SetConnected
-	(*DetachSessions)(nil),    // 44: fanfold.fsm.v1.DetachSessions
-	(*Fence)(nil),             // 45: fanfold.fsm.v1.Fence
-	(*TaskRef)(nil),           // 46: fanfold.fsm.v1.TaskRef
-	(*CompleteTask)(nil),      // 47: fanfold.fsm.v1.CompleteTask
-	(*Reply)(nil),             // 48: fanfold.fsm.v1.Reply
-	(*CompleteItems)(nil),     // 49: fanfold.fsm.v1.CompleteItems
-	(*FailTask)(nil),          // 50: fanfold.fsm.v1.FailTask
-	(*Error)(nil),             // 51: fanfold.fsm.v1.Error
-	(*ReleaseTask)(nil),       // 52: fanfold.fsm.v1.ReleaseTask
-	(*TimeOutTask)(nil),       // 53: fanfold.fsm.v1.TimeOutTask
-	(*StartRedrive)(nil),      // 54: fanfold.fsm.v1.StartRedrive
-	(*Bulk)(nil),              // 55: fanfold.fsm.v1.Bulk
-	(*AdvanceBulk)(nil),       // 56: fanfold.fsm.v1.AdvanceBulk
-	(*BulkJob)(nil),           // 57: fanfold.fsm.v1.BulkJob
-	(*DeadFilter)(nil),        // 58: fanfold.fsm.v1.DeadFilter
-	(*StopRedrive)(nil),       // 59: fanfold.fsm.v1.StopRedrive
-	(*DiscardJob)(nil),        // 60: fanfold.fsm.v1.DiscardJob
-	(*PutChunk)(nil),          // 61: fanfold.fsm.v1.PutChunk
-	(*HashState)(nil),         // 62: fanfold.fsm.v1.HashState
-	(*InitCluster)(nil),       // 63: fanfold.fsm.v1.InitCluster
-	(*FinishUpgrade)(nil),     // 64: fanfold.fsm.v1.FinishUpgrade
-	(*SetDiskPause)(nil),      // 65: fanfold.fsm.v1.SetDiskPause
-	(*SetQueue)(nil),          // 66: fanfold.fsm.v1.SetQueue
-	(*Limit)(nil),             // 67: fanfold.fsm.v1.Limit
-	(*SetLimit)(nil),          // 68: fanfold.fsm.v1.SetLimit
-	(*DeleteLimit)(nil),       // 69: fanfold.fsm.v1.DeleteLimit
-	(*SaveTask)(nil),          // 70: fanfold.fsm.v1.SaveTask
-	(*WriteJournal)(nil),      // 71: fanfold.fsm.v1.WriteJournal
-	(*JournalRecord)(nil),     // 72: fanfold.fsm.v1.JournalRecord
-	(*JournalCut)(nil),        // 73: fanfold.fsm.v1.JournalCut
-	(*JournalCase)(nil),       // 74: fanfold.fsm.v1.JournalCase
-	(*LogTask)(nil),           // 75: fanfold.fsm.v1.LogTask
-	(*TaskLines)(nil),         // 76: fanfold.fsm.v1.TaskLines
-	(*LogLine)(nil),           // 77: fanfold.fsm.v1.LogLine
-	(*ReceiveWebhook)(nil),    // 78: fanfold.fsm.v1.ReceiveWebhook
-	(*PauseQueue)(nil),        // 79: fanfold.fsm.v1.PauseQueue
-	(*ResumeQueue)(nil),       // 80: fanfold.fsm.v1.ResumeQueue
-	(*DrainQueue)(nil),        // 81: fanfold.fsm.v1.DrainQueue
-	(*UndrainQueue)(nil),      // 82: fanfold.fsm.v1.UndrainQueue
-	(*PurgeQueue)(nil),        // 83: fanfold.fsm.v1.PurgeQueue
-	(*DeleteQueue)(nil),       // 84: fanfold.fsm.v1.DeleteQueue
-	(*DeleteWorkflow)(nil),    // 85: fanfold.fsm.v1.DeleteWorkflow
-	(*SetBudget)(nil),         // 86: fanfold.fsm.v1.SetBudget
-	(*Budget)(nil),            // 87: fanfold.fsm.v1.Budget
-	(*Retention)(nil),         // 88: fanfold.fsm.v1.Retention
-	(*SendSignal)(nil),        // 89: fanfold.fsm.v1.SendSignal
-	(*CreateLink)(nil),        // 90: fanfold.fsm.v1.CreateLink
-	(*QuestionRef)(nil),       // 91: fanfold.fsm.v1.QuestionRef
-	(*Choice)(nil),            // 92: fanfold.fsm.v1.Choice
-	(*UseLink)(nil),           // 93: fanfold.fsm.v1.UseLink
-	(*SetToken)(nil),          // 94: fanfold.fsm.v1.SetToken
-	(*DeleteToken)(nil),       // 95: fanfold.fsm.v1.DeleteToken
-	(*SetNodeRemoved)(nil),    // 96: fanfold.fsm.v1.SetNodeRemoved
-	nil,                       // 97: fanfold.fsm.v1.JobOptions.HeadersEntry
-	nil,                       // 98: fanfold.fsm.v1.JobOptions.AttributesEntry
-	nil,                       // 99: fanfold.fsm.v1.TellJob.AttributesEntry
-	nil,                       // 100: fanfold.fsm.v1.OpenSession.LabelsEntry
-	nil,                       // 101: fanfold.fsm.v1.SetQueue.WeightsEntry
-	(*CreateBatch)(nil),       // 102: fanfold.fsm.v1.CreateBatch
-	(*CloseBatch)(nil),        // 103: fanfold.fsm.v1.CloseBatch
-	(*ReopenBatch)(nil),       // 104: fanfold.fsm.v1.ReopenBatch
-	(*CancelBatch)(nil),       // 105: fanfold.fsm.v1.CancelBatch
-	(*PurgeBatch)(nil),        // 106: fanfold.fsm.v1.PurgeBatch
-	(*SetWebhook)(nil),        // 107: fanfold.fsm.v1.SetWebhook
-	(*ChangeWebhook)(nil),     // 108: fanfold.fsm.v1.ChangeWebhook
-	(*ReportDelivery)(nil),    // 109: fanfold.fsm.v1.ReportDelivery
-	(*ReplayDelivery)(nil),    // 110: fanfold.fsm.v1.ReplayDelivery
-	(*AnnounceWorkflows)(nil), // 111: fanfold.fsm.v1.AnnounceWorkflows
-	(*Unique)(nil),            // 112: fanfold.fsm.v1.Unique
-	(*StreamBatch)(nil),       // 113: fanfold.fsm.v1.StreamBatch
+	(*Answers)(nil),           // 26: fanfold.fsm.v1.Answers
+	(*PurgeJob)(nil),          // 27: fanfold.fsm.v1.PurgeJob
+	(*StartJob)(nil),          // 28: fanfold.fsm.v1.StartJob
+	(*PauseJob)(nil),          // 29: fanfold.fsm.v1.PauseJob
+	(*BindJob)(nil),           // 30: fanfold.fsm.v1.BindJob
+	(*TellJob)(nil),           // 31: fanfold.fsm.v1.TellJob
+	(*AppendStream)(nil),      // 32: fanfold.fsm.v1.AppendStream
+	(*ChangeInput)(nil),       // 33: fanfold.fsm.v1.ChangeInput
+	(*SetMap)(nil),            // 34: fanfold.fsm.v1.SetMap
+	(*OpenSession)(nil),       // 35: fanfold.fsm.v1.OpenSession
+	(*Announce)(nil),          // 36: fanfold.fsm.v1.Announce
+	(*TaskDefaults)(nil),      // 37: fanfold.fsm.v1.TaskDefaults
+	(*QueueSlots)(nil),        // 38: fanfold.fsm.v1.QueueSlots
+	(*TaskKind)(nil),          // 39: fanfold.fsm.v1.TaskKind
+	(*CloseSession)(nil),      // 40: fanfold.fsm.v1.CloseSession
+	(*DrainSession)(nil),      // 41: fanfold.fsm.v1.DrainSession
+	(*SetPrefetch)(nil),       // 42: fanfold.fsm.v1.SetPrefetch
+	(*BegunStep)(nil),         // 43: fanfold.fsm.v1.BegunStep
+	(*SetConnected)(nil),      // 44: fanfold.fsm.v1.SetConnected
+	(*DetachSessions)(nil),    // 45: fanfold.fsm.v1.DetachSessions
+	(*Fence)(nil),             // 46: fanfold.fsm.v1.Fence
+	(*TaskRef)(nil),           // 47: fanfold.fsm.v1.TaskRef
+	(*CompleteTask)(nil),      // 48: fanfold.fsm.v1.CompleteTask
+	(*Reply)(nil),             // 49: fanfold.fsm.v1.Reply
+	(*CompleteItems)(nil),     // 50: fanfold.fsm.v1.CompleteItems
+	(*FailTask)(nil),          // 51: fanfold.fsm.v1.FailTask
+	(*Error)(nil),             // 52: fanfold.fsm.v1.Error
+	(*ReleaseTask)(nil),       // 53: fanfold.fsm.v1.ReleaseTask
+	(*TimeOutTask)(nil),       // 54: fanfold.fsm.v1.TimeOutTask
+	(*StartRedrive)(nil),      // 55: fanfold.fsm.v1.StartRedrive
+	(*Bulk)(nil),              // 56: fanfold.fsm.v1.Bulk
+	(*AdvanceBulk)(nil),       // 57: fanfold.fsm.v1.AdvanceBulk
+	(*BulkJob)(nil),           // 58: fanfold.fsm.v1.BulkJob
+	(*DeadFilter)(nil),        // 59: fanfold.fsm.v1.DeadFilter
+	(*StopRedrive)(nil),       // 60: fanfold.fsm.v1.StopRedrive
+	(*DiscardJob)(nil),        // 61: fanfold.fsm.v1.DiscardJob
+	(*PutChunk)(nil),          // 62: fanfold.fsm.v1.PutChunk
+	(*HashState)(nil),         // 63: fanfold.fsm.v1.HashState
+	(*InitCluster)(nil),       // 64: fanfold.fsm.v1.InitCluster
+	(*FinishUpgrade)(nil),     // 65: fanfold.fsm.v1.FinishUpgrade
+	(*SetDiskPause)(nil),      // 66: fanfold.fsm.v1.SetDiskPause
+	(*SetQueue)(nil),          // 67: fanfold.fsm.v1.SetQueue
+	(*Limit)(nil),             // 68: fanfold.fsm.v1.Limit
+	(*SetLimit)(nil),          // 69: fanfold.fsm.v1.SetLimit
+	(*DeleteLimit)(nil),       // 70: fanfold.fsm.v1.DeleteLimit
+	(*SaveTask)(nil),          // 71: fanfold.fsm.v1.SaveTask
+	(*WriteJournal)(nil),      // 72: fanfold.fsm.v1.WriteJournal
+	(*JournalRecord)(nil),     // 73: fanfold.fsm.v1.JournalRecord
+	(*JournalCut)(nil),        // 74: fanfold.fsm.v1.JournalCut
+	(*JournalCase)(nil),       // 75: fanfold.fsm.v1.JournalCase
+	(*LogTask)(nil),           // 76: fanfold.fsm.v1.LogTask
+	(*TaskLines)(nil),         // 77: fanfold.fsm.v1.TaskLines
+	(*LogLine)(nil),           // 78: fanfold.fsm.v1.LogLine
+	(*ReceiveWebhook)(nil),    // 79: fanfold.fsm.v1.ReceiveWebhook
+	(*PauseQueue)(nil),        // 80: fanfold.fsm.v1.PauseQueue
+	(*ResumeQueue)(nil),       // 81: fanfold.fsm.v1.ResumeQueue
+	(*DrainQueue)(nil),        // 82: fanfold.fsm.v1.DrainQueue
+	(*UndrainQueue)(nil),      // 83: fanfold.fsm.v1.UndrainQueue
+	(*PurgeQueue)(nil),        // 84: fanfold.fsm.v1.PurgeQueue
+	(*DeleteQueue)(nil),       // 85: fanfold.fsm.v1.DeleteQueue
+	(*DeleteWorkflow)(nil),    // 86: fanfold.fsm.v1.DeleteWorkflow
+	(*SetBudget)(nil),         // 87: fanfold.fsm.v1.SetBudget
+	(*Budget)(nil),            // 88: fanfold.fsm.v1.Budget
+	(*Retention)(nil),         // 89: fanfold.fsm.v1.Retention
+	(*SendSignal)(nil),        // 90: fanfold.fsm.v1.SendSignal
+	(*CreateLink)(nil),        // 91: fanfold.fsm.v1.CreateLink
+	(*QuestionRef)(nil),       // 92: fanfold.fsm.v1.QuestionRef
+	(*Choice)(nil),            // 93: fanfold.fsm.v1.Choice
+	(*UseLink)(nil),           // 94: fanfold.fsm.v1.UseLink
+	(*SetToken)(nil),          // 95: fanfold.fsm.v1.SetToken
+	(*DeleteToken)(nil),       // 96: fanfold.fsm.v1.DeleteToken
+	(*SetNodeRemoved)(nil),    // 97: fanfold.fsm.v1.SetNodeRemoved
+	nil,                       // 98: fanfold.fsm.v1.JobOptions.HeadersEntry
+	nil,                       // 99: fanfold.fsm.v1.JobOptions.AttributesEntry
+	nil,                       // 100: fanfold.fsm.v1.TellJob.AttributesEntry
+	nil,                       // 101: fanfold.fsm.v1.OpenSession.LabelsEntry
+	nil,                       // 102: fanfold.fsm.v1.SetQueue.WeightsEntry
+	(*CreateBatch)(nil),       // 103: fanfold.fsm.v1.CreateBatch
+	(*CloseBatch)(nil),        // 104: fanfold.fsm.v1.CloseBatch
+	(*ReopenBatch)(nil),       // 105: fanfold.fsm.v1.ReopenBatch
+	(*CancelBatch)(nil),       // 106: fanfold.fsm.v1.CancelBatch
+	(*PurgeBatch)(nil),        // 107: fanfold.fsm.v1.PurgeBatch
+	(*SetWebhook)(nil),        // 108: fanfold.fsm.v1.SetWebhook
+	(*ChangeWebhook)(nil),     // 109: fanfold.fsm.v1.ChangeWebhook
+	(*ReportDelivery)(nil),    // 110: fanfold.fsm.v1.ReportDelivery
+	(*ReplayDelivery)(nil),    // 111: fanfold.fsm.v1.ReplayDelivery
+	(*AnnounceWorkflows)(nil), // 112: fanfold.fsm.v1.AnnounceWorkflows
+	(*Unique)(nil),            // 113: fanfold.fsm.v1.Unique
+	(*StreamBatch)(nil),       // 114: fanfold.fsm.v1.StreamBatch
 }
 var file_fsmpb_command_proto_depIdxs = []int32{
 	6,   // 0: fanfold.fsm.v1.Entry.commands:type_name -> fanfold.fsm.v1.Command
 	15,  // 1: fanfold.fsm.v1.Command.submit_job:type_name -> fanfold.fsm.v1.SubmitJob
 	24,  // 2: fanfold.fsm.v1.Command.cancel_job:type_name -> fanfold.fsm.v1.CancelJob
 	25,  // 3: fanfold.fsm.v1.Command.retry_job:type_name -> fanfold.fsm.v1.RetryJob
-	26,  // 4: fanfold.fsm.v1.Command.purge_job:type_name -> fanfold.fsm.v1.PurgeJob
-	34,  // 5: fanfold.fsm.v1.Command.open_session:type_name -> fanfold.fsm.v1.OpenSession
-	39,  // 6: fanfold.fsm.v1.Command.close_session:type_name -> fanfold.fsm.v1.CloseSession
-	47,  // 7: fanfold.fsm.v1.Command.complete_task:type_name -> fanfold.fsm.v1.CompleteTask
-	50,  // 8: fanfold.fsm.v1.Command.fail_task:type_name -> fanfold.fsm.v1.FailTask
-	52,  // 9: fanfold.fsm.v1.Command.release_task:type_name -> fanfold.fsm.v1.ReleaseTask
-	61,  // 10: fanfold.fsm.v1.Command.put_chunk:type_name -> fanfold.fsm.v1.PutChunk
-	62,  // 11: fanfold.fsm.v1.Command.hash_state:type_name -> fanfold.fsm.v1.HashState
-	40,  // 12: fanfold.fsm.v1.Command.drain_session:type_name -> fanfold.fsm.v1.DrainSession
-	63,  // 13: fanfold.fsm.v1.Command.init_cluster:type_name -> fanfold.fsm.v1.InitCluster
-	41,  // 14: fanfold.fsm.v1.Command.set_prefetch:type_name -> fanfold.fsm.v1.SetPrefetch
-	43,  // 15: fanfold.fsm.v1.Command.set_connected:type_name -> fanfold.fsm.v1.SetConnected
-	64,  // 16: fanfold.fsm.v1.Command.finish_upgrade:type_name -> fanfold.fsm.v1.FinishUpgrade
-	27,  // 17: fanfold.fsm.v1.Command.start_job:type_name -> fanfold.fsm.v1.StartJob
+	27,  // 4: fanfold.fsm.v1.Command.purge_job:type_name -> fanfold.fsm.v1.PurgeJob
+	35,  // 5: fanfold.fsm.v1.Command.open_session:type_name -> fanfold.fsm.v1.OpenSession
+	40,  // 6: fanfold.fsm.v1.Command.close_session:type_name -> fanfold.fsm.v1.CloseSession
+	48,  // 7: fanfold.fsm.v1.Command.complete_task:type_name -> fanfold.fsm.v1.CompleteTask
+	51,  // 8: fanfold.fsm.v1.Command.fail_task:type_name -> fanfold.fsm.v1.FailTask
+	53,  // 9: fanfold.fsm.v1.Command.release_task:type_name -> fanfold.fsm.v1.ReleaseTask
+	62,  // 10: fanfold.fsm.v1.Command.put_chunk:type_name -> fanfold.fsm.v1.PutChunk
+	63,  // 11: fanfold.fsm.v1.Command.hash_state:type_name -> fanfold.fsm.v1.HashState
+	41,  // 12: fanfold.fsm.v1.Command.drain_session:type_name -> fanfold.fsm.v1.DrainSession
+	64,  // 13: fanfold.fsm.v1.Command.init_cluster:type_name -> fanfold.fsm.v1.InitCluster
+	42,  // 14: fanfold.fsm.v1.Command.set_prefetch:type_name -> fanfold.fsm.v1.SetPrefetch
+	44,  // 15: fanfold.fsm.v1.Command.set_connected:type_name -> fanfold.fsm.v1.SetConnected
+	65,  // 16: fanfold.fsm.v1.Command.finish_upgrade:type_name -> fanfold.fsm.v1.FinishUpgrade
+	28,  // 17: fanfold.fsm.v1.Command.start_job:type_name -> fanfold.fsm.v1.StartJob
 	18,  // 18: fanfold.fsm.v1.Command.set_zones:type_name -> fanfold.fsm.v1.SetZones
-	35,  // 19: fanfold.fsm.v1.Command.announce:type_name -> fanfold.fsm.v1.Announce
-	66,  // 20: fanfold.fsm.v1.Command.set_queue:type_name -> fanfold.fsm.v1.SetQueue
-	68,  // 21: fanfold.fsm.v1.Command.set_limit:type_name -> fanfold.fsm.v1.SetLimit
-	69,  // 22: fanfold.fsm.v1.Command.delete_limit:type_name -> fanfold.fsm.v1.DeleteLimit
-	84,  // 23: fanfold.fsm.v1.Command.delete_queue:type_name -> fanfold.fsm.v1.DeleteQueue
-	86,  // 24: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
-	79,  // 25: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
-	80,  // 26: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
-	81,  // 27: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
-	82,  // 28: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
-	83,  // 29: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
+	36,  // 19: fanfold.fsm.v1.Command.announce:type_name -> fanfold.fsm.v1.Announce
+	67,  // 20: fanfold.fsm.v1.Command.set_queue:type_name -> fanfold.fsm.v1.SetQueue
+	69,  // 21: fanfold.fsm.v1.Command.set_limit:type_name -> fanfold.fsm.v1.SetLimit
+	70,  // 22: fanfold.fsm.v1.Command.delete_limit:type_name -> fanfold.fsm.v1.DeleteLimit
+	85,  // 23: fanfold.fsm.v1.Command.delete_queue:type_name -> fanfold.fsm.v1.DeleteQueue
+	87,  // 24: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
+	80,  // 25: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
+	81,  // 26: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
+	82,  // 27: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
+	83,  // 28: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
+	84,  // 29: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
 	17,  // 30: fanfold.fsm.v1.Command.set_schedule:type_name -> fanfold.fsm.v1.SetSchedule
 	20,  // 31: fanfold.fsm.v1.Command.delete_schedule:type_name -> fanfold.fsm.v1.DeleteSchedule
 	21,  // 32: fanfold.fsm.v1.Command.pause_schedule:type_name -> fanfold.fsm.v1.PauseSchedule
 	22,  // 33: fanfold.fsm.v1.Command.trigger_schedule:type_name -> fanfold.fsm.v1.TriggerSchedule
 	23,  // 34: fanfold.fsm.v1.Command.backfill_schedule:type_name -> fanfold.fsm.v1.BackfillSchedule
-	54,  // 35: fanfold.fsm.v1.Command.start_redrive:type_name -> fanfold.fsm.v1.StartRedrive
-	59,  // 36: fanfold.fsm.v1.Command.stop_redrive:type_name -> fanfold.fsm.v1.StopRedrive
-	60,  // 37: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
-	53,  // 38: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
-	56,  // 39: fanfold.fsm.v1.Command.advance_bulk:type_name -> fanfold.fsm.v1.AdvanceBulk
-	102, // 40: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
-	103, // 41: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
-	104, // 42: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
-	105, // 43: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
-	106, // 44: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
-	107, // 45: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
-	108, // 46: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
-	78,  // 47: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
-	109, // 48: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
-	110, // 49: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
-	70,  // 50: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
-	75,  // 51: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
-	71,  // 52: fanfold.fsm.v1.Command.write_journal:type_name -> fanfold.fsm.v1.WriteJournal
-	31,  // 53: fanfold.fsm.v1.Command.append_stream:type_name -> fanfold.fsm.v1.AppendStream
-	94,  // 54: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
-	95,  // 55: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
+	55,  // 35: fanfold.fsm.v1.Command.start_redrive:type_name -> fanfold.fsm.v1.StartRedrive
+	60,  // 36: fanfold.fsm.v1.Command.stop_redrive:type_name -> fanfold.fsm.v1.StopRedrive
+	61,  // 37: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
+	54,  // 38: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
+	57,  // 39: fanfold.fsm.v1.Command.advance_bulk:type_name -> fanfold.fsm.v1.AdvanceBulk
+	103, // 40: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
+	104, // 41: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
+	105, // 42: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
+	106, // 43: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
+	107, // 44: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
+	108, // 45: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
+	109, // 46: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
+	79,  // 47: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
+	110, // 48: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
+	111, // 49: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
+	71,  // 50: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
+	76,  // 51: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
+	72,  // 52: fanfold.fsm.v1.Command.write_journal:type_name -> fanfold.fsm.v1.WriteJournal
+	32,  // 53: fanfold.fsm.v1.Command.append_stream:type_name -> fanfold.fsm.v1.AppendStream
+	95,  // 54: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
+	96,  // 55: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
 	12,  // 56: fanfold.fsm.v1.Command.note:type_name -> fanfold.fsm.v1.Note
-	96,  // 57: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
-	44,  // 58: fanfold.fsm.v1.Command.detach_sessions:type_name -> fanfold.fsm.v1.DetachSessions
-	111, // 59: fanfold.fsm.v1.Command.announce_workflows:type_name -> fanfold.fsm.v1.AnnounceWorkflows
-	65,  // 60: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
+	97,  // 57: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
+	45,  // 58: fanfold.fsm.v1.Command.detach_sessions:type_name -> fanfold.fsm.v1.DetachSessions
+	112, // 59: fanfold.fsm.v1.Command.announce_workflows:type_name -> fanfold.fsm.v1.AnnounceWorkflows
+	66,  // 60: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
 	8,   // 61: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
 	10,  // 62: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
 	11,  // 63: fanfold.fsm.v1.Command.purge_replies:type_name -> fanfold.fsm.v1.PurgeReplies
-	85,  // 64: fanfold.fsm.v1.Command.delete_workflow:type_name -> fanfold.fsm.v1.DeleteWorkflow
-	89,  // 65: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
-	90,  // 66: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
-	93,  // 67: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
-	28,  // 68: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
-	29,  // 69: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
-	30,  // 70: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
-	32,  // 71: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
-	33,  // 72: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
-	49,  // 73: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
+	86,  // 64: fanfold.fsm.v1.Command.delete_workflow:type_name -> fanfold.fsm.v1.DeleteWorkflow
+	90,  // 65: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
+	91,  // 66: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
+	94,  // 67: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
+	29,  // 68: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
+	30,  // 69: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
+	31,  // 70: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
+	33,  // 71: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
+	34,  // 72: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
+	50,  // 73: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
 	7,   // 74: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
 	9,   // 75: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
 	14,  // 76: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
 	13,  // 77: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
-	112, // 78: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
-	97,  // 79: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
-	98,  // 80: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
-	73,  // 81: fanfold.fsm.v1.JobOptions.fork_from:type_name -> fanfold.fsm.v1.JournalCut
+	113, // 78: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
+	98,  // 79: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
+	99,  // 80: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
+	74,  // 81: fanfold.fsm.v1.JobOptions.fork_from:type_name -> fanfold.fsm.v1.JournalCut
 	13,  // 82: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
 	0,   // 83: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
 	1,   // 84: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
 	19,  // 85: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
-	73,  // 86: fanfold.fsm.v1.RetryJob.from:type_name -> fanfold.fsm.v1.JournalCut
-	45,  // 87: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
-	46,  // 88: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
-	99,  // 89: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
-	45,  // 90: fanfold.fsm.v1.AppendStream.fence:type_name -> fanfold.fsm.v1.Fence
-	46,  // 91: fanfold.fsm.v1.AppendStream.task:type_name -> fanfold.fsm.v1.TaskRef
-	113, // 92: fanfold.fsm.v1.AppendStream.batches:type_name -> fanfold.fsm.v1.StreamBatch
-	13,  // 93: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
-	37,  // 94: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
-	38,  // 95: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
-	100, // 96: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
-	35,  // 97: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
-	36,  // 98: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
-	7,   // 99: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
-	45,  // 100: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
-	46,  // 101: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	13,  // 102: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
-	48,  // 103: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
-	51,  // 104: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
-	45,  // 105: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
-	46,  // 106: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
-	45,  // 107: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
-	46,  // 108: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	51,  // 109: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
-	72,  // 110: fanfold.fsm.v1.FailTask.step:type_name -> fanfold.fsm.v1.JournalRecord
-	42,  // 111: fanfold.fsm.v1.FailTask.begun:type_name -> fanfold.fsm.v1.BegunStep
-	45,  // 112: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
-	46,  // 113: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	42,  // 114: fanfold.fsm.v1.ReleaseTask.begun:type_name -> fanfold.fsm.v1.BegunStep
-	45,  // 115: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
-	46,  // 116: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	58,  // 117: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
-	55,  // 118: fanfold.fsm.v1.StartRedrive.bulk:type_name -> fanfold.fsm.v1.Bulk
-	4,   // 119: fanfold.fsm.v1.Bulk.action:type_name -> fanfold.fsm.v1.Bulk.Action
-	57,  // 120: fanfold.fsm.v1.AdvanceBulk.jobs:type_name -> fanfold.fsm.v1.BulkJob
-	73,  // 121: fanfold.fsm.v1.BulkJob.from:type_name -> fanfold.fsm.v1.JournalCut
-	101, // 122: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
-	88,  // 123: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
-	88,  // 124: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
-	88,  // 125: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
-	87,  // 126: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
-	2,   // 127: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
-	3,   // 128: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
-	67,  // 129: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	67,  // 130: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	45,  // 131: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
-	46,  // 132: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	45,  // 133: fanfold.fsm.v1.WriteJournal.fence:type_name -> fanfold.fsm.v1.Fence
-	46,  // 134: fanfold.fsm.v1.WriteJournal.task:type_name -> fanfold.fsm.v1.TaskRef
-	72,  // 135: fanfold.fsm.v1.WriteJournal.records:type_name -> fanfold.fsm.v1.JournalRecord
-	48,  // 136: fanfold.fsm.v1.WriteJournal.replies:type_name -> fanfold.fsm.v1.Reply
-	13,  // 137: fanfold.fsm.v1.WriteJournal.next_input:type_name -> fanfold.fsm.v1.Value
-	74,  // 138: fanfold.fsm.v1.WriteJournal.more_cases:type_name -> fanfold.fsm.v1.JournalCase
-	13,  // 139: fanfold.fsm.v1.JournalRecord.value:type_name -> fanfold.fsm.v1.Value
-	51,  // 140: fanfold.fsm.v1.JournalRecord.error:type_name -> fanfold.fsm.v1.Error
-	74,  // 141: fanfold.fsm.v1.JournalRecord.cases:type_name -> fanfold.fsm.v1.JournalCase
-	76,  // 142: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
-	45,  // 143: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
-	46,  // 144: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
-	77,  // 145: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
-	13,  // 146: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
-	87,  // 147: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
-	15,  // 148: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
-	92,  // 149: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
-	91,  // 150: fanfold.fsm.v1.CreateLink.question:type_name -> fanfold.fsm.v1.QuestionRef
-	151, // [151:151] is the sub-list for method output_type
-	151, // [151:151] is the sub-list for method input_type
-	151, // [151:151] is the sub-list for extension type_name
-	151, // [151:151] is the sub-list for extension extendee
-	0,   // [0:151] is the sub-list for field type_name
+	74,  // 86: fanfold.fsm.v1.RetryJob.from:type_name -> fanfold.fsm.v1.JournalCut
+	26,  // 87: fanfold.fsm.v1.RetryJob.answers:type_name -> fanfold.fsm.v1.Answers
+	46,  // 88: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 89: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
+	100, // 90: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
+	46,  // 91: fanfold.fsm.v1.AppendStream.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 92: fanfold.fsm.v1.AppendStream.task:type_name -> fanfold.fsm.v1.TaskRef
+	114, // 93: fanfold.fsm.v1.AppendStream.batches:type_name -> fanfold.fsm.v1.StreamBatch
+	13,  // 94: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
+	26,  // 95: fanfold.fsm.v1.ChangeInput.answers:type_name -> fanfold.fsm.v1.Answers
+	38,  // 96: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
+	39,  // 97: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
+	101, // 98: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
+	36,  // 99: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
+	37,  // 100: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
+	7,   // 101: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
+	46,  // 102: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 103: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	13,  // 104: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
+	49,  // 105: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
+	52,  // 106: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
+	46,  // 107: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 108: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
+	46,  // 109: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 110: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	52,  // 111: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
+	73,  // 112: fanfold.fsm.v1.FailTask.step:type_name -> fanfold.fsm.v1.JournalRecord
+	43,  // 113: fanfold.fsm.v1.FailTask.begun:type_name -> fanfold.fsm.v1.BegunStep
+	46,  // 114: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 115: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	43,  // 116: fanfold.fsm.v1.ReleaseTask.begun:type_name -> fanfold.fsm.v1.BegunStep
+	46,  // 117: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 118: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	59,  // 119: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
+	56,  // 120: fanfold.fsm.v1.StartRedrive.bulk:type_name -> fanfold.fsm.v1.Bulk
+	4,   // 121: fanfold.fsm.v1.Bulk.action:type_name -> fanfold.fsm.v1.Bulk.Action
+	26,  // 122: fanfold.fsm.v1.Bulk.answers:type_name -> fanfold.fsm.v1.Answers
+	58,  // 123: fanfold.fsm.v1.AdvanceBulk.jobs:type_name -> fanfold.fsm.v1.BulkJob
+	74,  // 124: fanfold.fsm.v1.BulkJob.from:type_name -> fanfold.fsm.v1.JournalCut
+	102, // 125: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
+	89,  // 126: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
+	89,  // 127: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
+	89,  // 128: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
+	88,  // 129: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
+	2,   // 130: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
+	3,   // 131: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
+	68,  // 132: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	68,  // 133: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	46,  // 134: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 135: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	46,  // 136: fanfold.fsm.v1.WriteJournal.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 137: fanfold.fsm.v1.WriteJournal.task:type_name -> fanfold.fsm.v1.TaskRef
+	73,  // 138: fanfold.fsm.v1.WriteJournal.records:type_name -> fanfold.fsm.v1.JournalRecord
+	49,  // 139: fanfold.fsm.v1.WriteJournal.replies:type_name -> fanfold.fsm.v1.Reply
+	13,  // 140: fanfold.fsm.v1.WriteJournal.next_input:type_name -> fanfold.fsm.v1.Value
+	75,  // 141: fanfold.fsm.v1.WriteJournal.more_cases:type_name -> fanfold.fsm.v1.JournalCase
+	13,  // 142: fanfold.fsm.v1.JournalRecord.value:type_name -> fanfold.fsm.v1.Value
+	52,  // 143: fanfold.fsm.v1.JournalRecord.error:type_name -> fanfold.fsm.v1.Error
+	75,  // 144: fanfold.fsm.v1.JournalRecord.cases:type_name -> fanfold.fsm.v1.JournalCase
+	77,  // 145: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
+	46,  // 146: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 147: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
+	78,  // 148: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
+	13,  // 149: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
+	88,  // 150: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
+	15,  // 151: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
+	93,  // 152: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
+	92,  // 153: fanfold.fsm.v1.CreateLink.question:type_name -> fanfold.fsm.v1.QuestionRef
+	154, // [154:154] is the sub-list for method output_type
+	154, // [154:154] is the sub-list for method input_type
+	154, // [154:154] is the sub-list for extension type_name
+	154, // [154:154] is the sub-list for extension extendee
+	0,   // [0:154] is the sub-list for field type_name
 }
 
 func init() { file_fsmpb_command_proto_init() }
@@ -9495,16 +9591,16 @@ func file_fsmpb_command_proto_init() {
 		(*Command_CompleteItems)(nil),
 	}
 	file_fsmpb_command_proto_msgTypes[3].OneofWrappers = []any{}
-	file_fsmpb_command_proto_msgTypes[28].OneofWrappers = []any{}
-	file_fsmpb_command_proto_msgTypes[45].OneofWrappers = []any{}
-	file_fsmpb_command_proto_msgTypes[61].OneofWrappers = []any{}
+	file_fsmpb_command_proto_msgTypes[29].OneofWrappers = []any{}
+	file_fsmpb_command_proto_msgTypes[46].OneofWrappers = []any{}
+	file_fsmpb_command_proto_msgTypes[62].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsmpb_command_proto_rawDesc), len(file_fsmpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   97,
+			NumMessages:   98,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -187,7 +187,12 @@ func RetryNow(job record.JobID) *fsmpb.Command {
 
 // Retry returns the command that retries a failed or canceled job.
 func Retry(job record.JobID) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: &fsmpb.RetryJob{Job: job[:]}}}
+	return RetryAnswering(job, &fsmpb.Answers{Repeat: []string{"*"}})
+}
+
+// RetryAnswering is Retry with the given answers, which may be nil. Retry accepts whatever it repeats.
+func RetryAnswering(job record.JobID, answers *fsmpb.Answers) *fsmpb.Command {
+	return &fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: &fsmpb.RetryJob{Job: job[:], Answers: answers}}}
 }
 
 // Purge returns the command that deletes a finished job.

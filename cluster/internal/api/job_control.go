@@ -51,8 +51,11 @@ func (s *server) RetryJob(ctx context.Context, req *apiv1.RetryJobRequest) (*api
 				return nil, err
 			}
 			c := &fsmpb.RetryJob{Job: id[:], Resend: q.GetResend()}
+			if c.Answers, err = convert.Answers(q.GetAnswers()); err != nil {
+				return nil, err
+			}
 			var note string
-			if c.From, note, err = s.prepareRetry(id, q.GetFrom()); err != nil {
+			if c.From, note, err = s.prepareRetry(id, q.GetFrom(), c.Answers); err != nil {
 				return nil, err
 			}
 			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: c}})
@@ -179,17 +182,27 @@ func (s *server) ChangeInput(ctx context.Context, req *apiv1.ChangeInputRequest)
 			if err != nil {
 				return nil, err
 			}
-			note := s.noteOfChange(id, q.GetStep())
 			c := &fsmpb.ChangeInput{Job: id[:], Step: q.GetStep(), Input: input}
+			if c.Answers, err = convert.Answers(q.GetAnswers()); err != nil {
+				return nil, err
+			}
+			if err := s.askBeforeChange(id, c); err != nil {
+				return nil, err
+			}
 			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_ChangeInput{ChangeInput: c}})
-			return &apiv1.ChangeInputResponse{State: a.State.String(), Index: index, Note: note}, err
+			return &apiv1.ChangeInputResponse{State: a.State.String(), Index: index}, err
 		})
 }
 
-// noteOfChange returns the warning for a new input, or "". The change itself reports a damaged job.
-func (s *server) noteOfChange(id fsm.JobID, step string) string {
+// askBeforeChange refuses a change in place of its log entry, while the cluster's version is too low for that.
+func (s *server) askBeforeChange(id fsm.JobID, c *fsmpb.ChangeInput) error {
+	if s.host.Machine().Version() >= fsm.VersionAnswers {
+		return nil
+	}
 	v := s.host.Machine().View()
 	defer v.Close()
-	note, _ := v.ChangeWarning(id, step)
-	return note
+	if refused, _ := v.RefuseChange(id, c.Step, c.Answers); refused != nil { // the change reports a damaged job
+		return refused
+	}
+	return nil
 }

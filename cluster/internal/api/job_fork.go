@@ -3,6 +3,8 @@ package api
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
@@ -34,14 +36,17 @@ func (s *server) forkJob(ctx context.Context, eng *engine.Engine, q *apiv1.ForkJ
 			return nil, err
 		}
 	}
-	f, namespace, _, err := s.prepareFork(ctx, eng, old, q)
+	f, err := s.prepareFork(ctx, eng, old, q, q.GetAnswers())
 	if err != nil {
 		return nil, err
 	}
-	if q.GetReplace() && f.NoRepair != nil {
-		return nil, f.NoRepair
+	if slices.ContainsFunc(f.forks, func(fork []byte) bool { return fsm.JobID(fork) == id }) { // the call is repeated
+		return &apiv1.ForkJobResponse{Id: id.String(), Index: f.index}, nil
 	}
-	f.Options.ForkReplaces = q.GetReplace()
+	if f.refusal != nil {
+		return nil, f.refusal
+	}
+	namespace := f.namespace
 	if scope := s.callScope(ctx); scope != nil {
 		f.Options.CallScope = scope
 	}
@@ -70,42 +75,62 @@ type forkOptions interface {
 	GetFrom() string
 	GetInput() *apiv1.Value
 	GetResults() map[string][]byte
+	GetForce() bool
 }
 
-// prepareFork checks a fork and builds the new job from the state at index. It changes nothing.
+// preparedFork is a fork as of the state at index.
+type preparedFork struct {
+	*fsm.Fork
+	namespace string
+	index     uint64
+	forks     [][]byte // the original's earlier ones
+	questions fsm.Questions
+	refusal   *fsm.Refusal
+}
+
+// prepareFork checks a fork and builds the new job. It changes nothing.
 func (s *server) prepareFork(
-	ctx context.Context, eng *engine.Engine, old fsm.JobID, q forkOptions,
-) (f *fsm.Fork, namespace string, index uint64, err error) {
+	ctx context.Context, eng *engine.Engine, old fsm.JobID, q forkOptions, given *apiv1.Answers,
+) (*preparedFork, error) {
+	answers, err := convert.Answers(given)
+	if err != nil {
+		return nil, err
+	}
 	var input []byte
 	if q.GetInput() != nil {
 		if input, err = inlineInput("a forked job", q.GetInput()); err != nil {
-			return nil, "", 0, err
+			return nil, err
 		}
 	}
 	for name, result := range q.GetResults() {
 		if !convert.ValidJSON(result) {
-			return nil, "", 0, convert.InvalidJSON(fmt.Sprintf("the result of step %.64q", name), result)
+			return nil, convert.InvalidJSON(fmt.Sprintf("the result of step %.64q", name), result)
 		}
 	}
 	if _, err := eng.ReadIndex(ctx); err != nil {
-		return nil, "", 0, err
+		return nil, err
 	}
 	v := s.host.Machine().View()
 	defer v.Close()
-	namespace, _, err = v.JobHead(old)
-	if err != nil {
-		return nil, "", 0, err
+	f := &preparedFork{index: v.Index()}
+	if f.namespace, _, err = v.JobHead(old); err != nil {
+		return nil, err
 	}
-	f, err = v.Fork(old, q.GetFrom(), input, q.GetResults())
+	options, err := v.Options(old)
 	if err != nil {
-		return nil, "", 0, err
+		return nil, err
 	}
-	job := &apiv1.Job{Namespace: namespace, Graph: f.Graph}
+	f.forks = options.GetForks()
+	if f.Fork, err = v.Fork(old, q.GetFrom(), input, q.GetResults()); err != nil {
+		return nil, err
+	}
+	job := &apiv1.Job{Namespace: f.namespace, Graph: f.Graph}
 	if err := s.authorizeJob(authz.FromContext(ctx), job); err != nil {
-		return nil, "", 0, err
+		return nil, err
 	}
 	f.Graph = job.Graph
-	return f, namespace, v.Index(), nil
+	f.questions, f.refusal = v.AdmitFork(f.Fork, answers, q.GetForce())
+	return f, nil
 }
 
 // inlineInput validates the new input of a fork or a retry, which subject names.
@@ -118,19 +143,34 @@ func inlineInput(subject string, input *apiv1.Value) ([]byte, error) {
 	return value.GetInline(), err
 }
 
-// prepareRetry finds the journal entry that a retry starts from, if any. It returns a warning
-// if the retry needs one.
-func (s *server) prepareRetry(id fsm.JobID, from string) (cut *fsmpb.JournalCut, note string, err error) {
+// prepareRetry finds the journal entry that a retry starts from, if any, and the retry's warnings.
+func (s *server) prepareRetry(
+	id fsm.JobID, from string, answers *fsmpb.Answers,
+) (cut *fsmpb.JournalCut, note string, err error) {
 	v := s.host.Machine().View()
 	defer v.Close()
 	if from == "" {
 		note, _ = v.RetryNote(id) // the retry itself reports a damaged job
-		return nil, note, nil
+	} else if cut, err = v.JournalCut(id, from); err != nil {
+		return nil, "", err
+	} else if note, err = v.RewindNote(id, cut); err != nil {
+		return nil, "", err
 	}
-	if cut, err = v.JournalCut(id, from); err == nil {
-		note, err = v.RewindNote(id, cut)
+	effects, _ := v.RetryEffects(id, from, answers)
+	return cut, joinNotes(append(effects.Warnings, note)), s.askBeforeUpgrade(effects)
+}
+
+// askBeforeUpgrade refuses a retry in place of its log entry, while the cluster's version is too low for that.
+func (s *server) askBeforeUpgrade(effects fsm.RetryEffects) error {
+	if effects.Refusal != nil && s.host.Machine().Version() < fsm.VersionAnswers {
+		return effects.Refusal
 	}
-	return cut, note, err
+	return nil
+}
+
+func joinNotes(notes []string) string {
+	notes = slices.DeleteFunc(notes, func(note string) bool { return note == "" })
+	return convert.ValidUTF8(strings.Join(notes, "; "))
 }
 
 var _ = declare("PreviewRerun", policy{
@@ -160,11 +200,16 @@ func (s *server) previewRetry(v *fsm.View, q *apiv1.PreviewRerunRequest) (*apiv1
 	if err != nil {
 		return nil, err
 	}
-	effects, err := v.RetryEffects(id, q.GetRetryFrom())
+	answers, err := convert.Answers(q.GetAnswers())
+	if err != nil {
+		return nil, err
+	}
+	effects, err := v.RetryEffects(id, q.GetRetryFrom(), answers)
 	res := &apiv1.PreviewRerunResponse{
 		Steps: convert.RerunSteps(plan), Partial: partial, Index: v.Index(),
-		Warnings: effects.Warnings, Signals: effects.Signals, UnsafeRewind: effects.UnsafeRewind,
+		Warnings: effects.Warnings, Signals: effects.Signals,
 	}
+	convert.AddQuestions(res, effects.Questions, effects.Refusal)
 	if err == nil && q.GetRetryFrom() == "" {
 		res.Repair, err = repairHint(v, id)
 	}
@@ -181,9 +226,11 @@ func (s *server) previewFork(
 	if err != nil {
 		return nil, err
 	}
-	f, _, index, err := s.prepareFork(ctx, eng, id, q.GetFork())
+	f, err := s.prepareFork(ctx, eng, id, q.GetFork(), q.GetAnswers())
 	if err != nil {
 		return nil, err
 	}
-	return &apiv1.PreviewRerunResponse{Steps: convert.RerunSteps(f.Plan), Warnings: f.Warnings, Index: index}, nil
+	res := &apiv1.PreviewRerunResponse{Steps: convert.RerunSteps(f.Plan), Warnings: f.Warnings, Index: f.index}
+	convert.AddQuestions(res, f.questions, f.refusal)
+	return res, nil
 }

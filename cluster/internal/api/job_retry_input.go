@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
@@ -33,39 +32,23 @@ func (s *server) retryJobWithInput(
 	if err != nil {
 		return nil, err
 	}
-	repair, err := parseRepair(q.GetInput(), q.GetStep(), q.GetNoEffect())
+	repair, err := parseRepair(q.GetInput(), q.GetStep(), q.GetNoEffect(), q.GetAnswers())
 	if err != nil {
 		return nil, err
 	}
-	note := s.noteOfRepair(id, repair)
-	c := &fsmpb.RetryJob{Job: id[:], Input: repair.Input, Step: repair.Step, NoEffect: repair.NoEffect}
+	note, err := s.prepareRepair(id, repair)
+	if err != nil {
+		return nil, err
+	}
+	c := &fsmpb.RetryJob{
+		Job: id[:], Input: repair.Input, Step: repair.Step, NoEffect: repair.NoEffect, Answers: repair.Answers,
+	}
 	a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: c}})
 	res := &apiv1.RetryJobResponse{State: a.State.String(), Index: index, Note: note}
 	if a.Job != id {
 		res.Resumed = a.Job.String()
 	}
-	if err != nil {
-		v := s.host.Machine().View()
-		defer v.Close()
-		return res, withCaution(v, id, repair, err)
-	}
-	return res, nil
-}
-
-// withCaution adds to the refusal of a repair what the retry that it advises may do twice. The state
-// machine leaves that out, because reading it would change what the log entry costs.
-func withCaution(v *fsm.View, id fsm.JobID, repair fsm.Repair, err error) error {
-	var refused *fsm.Refusal
-	if !errors.As(err, &refused) || refused.Code != fsm.CodeConflict {
-		return err
-	}
-	caution, _ := v.RepairCaution(id, repair) // the refusal matters more than a failure to read
-	if caution == "" {
-		return err
-	}
-	extended := *refused
-	extended.Message += ". " + caution
-	return &extended
+	return res, err
 }
 
 // maxStepNames limits the names in a repair together, so that its log entry stays small.
@@ -73,8 +56,14 @@ const maxStepNames = 64 << 10
 
 // parseRepair validates what a retry is to correct. Elsewhere an absent input means null, but here
 // that would let a forgotten field erase the job's input.
-func parseRepair(input *apiv1.Value, step string, noEffect []string) (repair fsm.Repair, err error) {
+func parseRepair(
+	input *apiv1.Value, step string, noEffect []string, answers *apiv1.Answers,
+) (repair fsm.Repair, err error) {
+	noEffect = slices.Concat(noEffect, answers.GetNoEffect())
 	repair = fsm.Repair{Step: step, NoEffect: noEffect}
+	if repair.Answers, err = convert.Answers(answers); err != nil {
+		return repair, err
+	}
 	switch absent := len(input.GetInline()) == 0 && input.GetBlob() == nil; {
 	case len(step)+len(strings.Join(noEffect, " ")) > maxStepNames:
 		return repair, convert.TooLarge("the steps that a retry names are limited to %d bytes", maxStepNames)
@@ -87,12 +76,12 @@ func parseRepair(input *apiv1.Value, step string, noEffect []string) (repair fsm
 	return repair, err
 }
 
-// noteOfRepair returns the warnings of the dry run. The retry itself reports a rejection.
-func (s *server) noteOfRepair(id fsm.JobID, repair fsm.Repair) string {
+// prepareRepair returns the warnings of the dry run. The retry itself reports a rejection.
+func (s *server) prepareRepair(id fsm.JobID, repair fsm.Repair) (note string, err error) {
 	v := s.host.Machine().View()
 	defer v.Close()
-	preview, _ := previewRepair(v, id, repair)
-	return convert.ValidUTF8(strings.Join(preview.GetWarnings(), "; "))
+	preview, effects, _ := previewRepair(v, id, repair)
+	return joinNotes(preview.GetWarnings()), s.askBeforeUpgrade(effects)
 }
 
 func isRepair(q *apiv1.PreviewRerunRequest) bool {
@@ -105,18 +94,20 @@ func previewRetryWithInput(
 	if q.GetRetryFrom() != "" {
 		return nil, convert.Invalid("a retry with an input finds the failed entry by itself: name no entry")
 	}
-	repair, err := parseRepair(q.GetRetryInput(), q.GetRetryStep(), q.GetRetryNoEffect())
+	repair, err := parseRepair(q.GetRetryInput(), q.GetRetryStep(), q.GetRetryNoEffect(), q.GetAnswers())
 	if err != nil {
 		return nil, err
 	}
-	preview, err := previewRepair(v, id, repair)
-	return preview, withCaution(v, id, repair, err)
+	preview, _, err := previewRepair(v, id, repair)
+	return preview, err
 }
 
-func previewRepair(v *fsm.View, id fsm.JobID, repair fsm.Repair) (*apiv1.PreviewRerunResponse, error) {
+func previewRepair(
+	v *fsm.View, id fsm.JobID, repair fsm.Repair,
+) (*apiv1.PreviewRerunResponse, fsm.RetryEffects, error) {
 	plan, partial, warnings, err := v.RepairPlan(id, repair)
 	if err != nil {
-		return nil, err
+		return nil, fsm.RetryEffects{}, err
 	}
 	effects, err := v.RepairEffects(id, repair)
 	res := &apiv1.PreviewRerunResponse{
@@ -125,7 +116,8 @@ func previewRepair(v *fsm.View, id fsm.JobID, repair fsm.Repair) (*apiv1.Preview
 	for _, warning := range slices.Concat(effects.Warnings, warnings) {
 		res.Warnings = append(res.Warnings, convert.ValidUTF8(warning))
 	}
-	return res, err
+	convert.AddQuestions(res, effects.Questions, effects.Refusal)
+	return res, effects, err
 }
 
 // repairHint returns the hint for the dry run of a plain retry, or nil.

@@ -220,7 +220,8 @@ func compensateChild(t *txn.Tx, by *job.Job, id record.JobID) {
 		manage.CancelJob(t, &fsmpb.CancelJob{Job: id[:], Reason: reason})
 	}
 	if u := revert(t, child); u.State == job.CompensationStuck && by.Round > 0 && !u.By.IsZero() {
-		manage.RetryJob(t, &fsmpb.RetryJob{Job: u.By[:]}) // if this is rejected, collect counts the child as stuck
+		// If this is rejected, collect counts the child as stuck.
+		manage.RetryJob(t, &fsmpb.RetryJob{Job: u.By[:]})
 	}
 }
 

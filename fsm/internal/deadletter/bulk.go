@@ -256,7 +256,8 @@ func (s bulkStep) apply(j *job.Job, selected *fsmpb.BulkJob) txn.Answer {
 	if r := manage.MayRetryByFilter(t, j); r != nil { // it may have been replaced since it was selected
 		return txn.Answer{Refusal: r}
 	}
-	return s.retry(s.t, &fsmpb.RetryJob{Job: id, From: selected.From, Resend: s.start.Bulk.Resend})
+	bulk := s.start.Bulk
+	return s.retry(s.t, &fsmpb.RetryJob{Job: id, From: selected.From, Resend: bulk.Resend, Answers: bulk.Answers})
 }
 
 // BulkView is a bulk operation, with what the leader needs to advance it.

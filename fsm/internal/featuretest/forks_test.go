@@ -2,7 +2,6 @@ package featuretest
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -25,16 +24,7 @@ func (s *undoScenario) replacement(name, input string) *fsmpb.Command {
 	return fsmtest.With(c, o)
 }
 
-func (s *undoScenario) retryWarns(id record.JobID, want string) {
-	s.t.Helper()
-	v := s.M.View()
-	defer v.Close()
-	if note, err := v.RetryNote(id); err != nil || !strings.Contains(note, want) {
-		s.t.Errorf("the warning is %q, %v; want %q", note, err, want)
-	}
-}
-
-func TestFork_IsRecordedAndARetryWarnsEvenWhenItIsGone(t *testing.T) {
+func TestFork_IsRecordedAndARetryAsksEvenWhenItIsGone(t *testing.T) {
 	s := newUndoScenario(t, meta.Version)
 	s.dies = nameSet("pay(1)")
 	s.do("pay(1)", s.submit("1", payout))
@@ -43,10 +33,9 @@ func TestFork_IsRecordedAndARetryWarnsEvenWhenItIsGone(t *testing.T) {
 	if j := s.Job(jobA); !slices.Equal(j.Forks, []record.JobID{fork}) || !j.ReplacedBy.IsZero() {
 		t.Errorf("the forks are %v, and the replacement is %v", j.Forks, j.ReplacedBy)
 	}
-	s.retryWarns(jobA, fork.String()+" (SUCCESS)")
 	s.do("", fsmtest.Purge(fork))
-	s.retryWarns(jobA, "may have succeeded")
-	s.do("pay(1)", redrive(&fsmpb.StartRedrive{})) // without the mark, a redrive selects what it always has
+	s.rejects(fsmtest.RetryAnswering(jobA, nil), "was forked as job "+fork.String())
+	s.do("pay(1)", fsmtest.RetryAnswering(jobA, &fsmpb.Answers{Repeat: []string{"fork"}}))
 }
 
 func TestFork_ReplacesAJobOnce(t *testing.T) {
@@ -77,11 +66,14 @@ func TestFork_OfAChildLetsItsParentContinueOnlyWithItsResult(t *testing.T) {
 
 	result := map[string][]byte{"child": []byte("2")}
 	v := s.M.View()
-	if f, err := v.Fork(jobA, "", nil, nil); err != nil || f.NoRepair == nil {
-		t.Errorf("a fork that runs the child again may replace the parent: %v", err)
-	}
-	if f, err := v.Fork(jobA, "mail", nil, result); err != nil || f.NoRepair != nil {
-		t.Errorf("a fork with the child's result may not replace the parent: %v", err)
+	for from, results := range map[string]map[string][]byte{"": nil, "mail": result} {
+		f, err := v.Fork(jobA, from, nil, results)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, refused := v.AdmitFork(f, nil, false); (refused == nil) != (results != nil) {
+			t.Errorf("a fork with the results %s is refused with %v", results, refused)
+		}
 	}
 	v.Close()
 

@@ -17,7 +17,7 @@ func (d *driver) retryEffects() view.RetryEffects {
 	d.T.Helper()
 	v := d.M.View()
 	defer v.Close()
-	effects, err := v.RetryEffects(jobA, "")
+	effects, err := v.RetryEffects(jobA, "", nil)
 	if err != nil {
 		d.T.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestRetry_ReportsTheLoopsThatRestartAndTheSignalsThatReturn(t *testing.T) {
 		d.do(fsmtest.Cancel(jobA))
 		d.wait(1000)
 		if undo == nil {
-			if e := d.retryEffects(); len(e.Warnings)+len(e.Signals) > 0 {
+			if e := d.retryEffects(); len(e.Questions.Open)+len(e.Signals) > 0 {
 				t.Errorf("a retry that resumes has the effects %+v", e)
 			}
 			d.do(fsmtest.Retry(jobA))
@@ -53,8 +53,8 @@ func TestRetry_ReportsTheLoopsThatRestartAndTheSignalsThatReturn(t *testing.T) {
 		}
 		d.finish("undo")
 		e := d.retryEffects()
-		if !strings.Contains(fmt.Sprint(e.Warnings), fmt.Sprintf("loop (job %s, earlier runs: 1)", d.jobOf["do1"])) {
-			t.Errorf("the warnings are %q", e.Warnings)
+		if !strings.Contains(e.Questions.String(), "step each#0: it has continued as new") {
+			t.Errorf("the questions are %q", e.Questions)
 		}
 		if fmt.Sprint(e.Signals) != "["+name+" (step approval)]" {
 			t.Errorf("the signals are %q", e.Signals)
@@ -79,7 +79,7 @@ func TestRetry_ReportsAnUncompensatedTaskThatGetsANewKey(t *testing.T) {
 		if undo != nil {
 			d.finish("undo")
 		}
-		if got := fmt.Sprint(d.retryEffects().Warnings); strings.Contains(got, "step ship") != (undo != nil) {
+		if got := d.retryEffects().Questions.String(); strings.Contains(got, "step ship") != (undo != nil) {
 			t.Errorf("with the compensation %v before it, the warnings are %s", undo, got)
 		}
 	}
@@ -140,7 +140,7 @@ func TestRetry_ReportsAnAtMostOnceTaskThatMayHaveHadItsEffect(t *testing.T) {
 		d := newDriver(t, meta.Version)
 		d.do(fsmtest.Submit("a", c.graph, c.input))
 		c.end(d)
-		if got := fmt.Sprint(d.retryEffects().Warnings); strings.Contains(got, "at-most-once") != c.warns {
+		if got := d.retryEffects().Questions.String(); (got != "") != c.warns {
 			t.Errorf("%s: the warnings are %s", c.name, got)
 		}
 	}
@@ -157,7 +157,7 @@ func TestRepair_ReportsOnlyTheAtMostOnceTasksThatWereNotRuledOut(t *testing.T) {
 	v := d.M.View()
 	defer v.Close()
 	effects, err := v.RepairEffects(jobA, job.Repair{Input: []byte("2"), NoEffect: []string{"ship"}})
-	got := fmt.Sprint(effects.Warnings)
+	got := effects.Questions.String()
 	if err != nil || !strings.Contains(got, "step mail") || strings.Contains(got, "step ship") {
 		t.Errorf("the warnings are %s, with the error %v", got, err)
 	}
@@ -179,12 +179,10 @@ func TestRepair_RulesOutAnAtMostOnceTaskOnlyInItsOwnChildJob(t *testing.T) {
 	v := d.M.View()
 	defer v.Close()
 	effects, err := v.RepairEffects(jobA, job.Repair{Input: []byte("2"), NoEffect: []string{"first/ship"}})
-	caution, _ := v.RepairCaution(jobA, job.Repair{Input: []byte("2")})
-	for _, got := range []string{fmt.Sprint(effects.Warnings), caution} {
-		names := func(id record.JobID) bool { return strings.Contains(got, id.String()) }
-		if err != nil || names(first.Task.Job) || !names(second.Task.Job) {
-			t.Errorf("want a warning about job %s alone, got %q and the error %v", second.Task.Job, got, err)
-		}
+	got := effects.Questions.String()
+	names := func(id record.JobID) bool { return strings.Contains(got, id.String()) }
+	if err != nil || names(first.Task.Job) || !names(second.Task.Job) {
+		t.Errorf("want a question about job %s alone, got %q and the error %v", second.Task.Job, got, err)
 	}
 }
 
@@ -202,9 +200,13 @@ func TestFork_ReportsACompensatedStepWhoseResultIsGiven(t *testing.T) {
 		}
 		v := d.M.View()
 		fork, err := v.Fork(jobA, "pay", nil, map[string][]byte{"hold": []byte("2")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		questions, _ := v.AdmitFork(fork, nil, false)
 		v.Close()
-		if err != nil || strings.Contains(fmt.Sprint(fork.Warnings), "step hold") != (undo != nil) {
-			t.Errorf("with the compensation %v, the fork is %+v, with the error %v", undo, fork, err)
+		if strings.Contains(questions.String(), "step hold") != (undo != nil) {
+			t.Errorf("with the compensation %v, the questions are %q", undo, questions)
 		}
 	}
 }

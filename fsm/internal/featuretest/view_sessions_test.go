@@ -21,7 +21,8 @@ import (
 func TestLeases_RepeatTheGrantsOfApply(t *testing.T) {
 	inputs := []string{"Input", "InputKey", "Items", "Large"}
 	// These need schedules, sagas, functions, failures or conditions on a result.
-	unset := []string{"Schedule", "TickMS", "TickZone", "Undone", "Paired", "Journal", "Crashes", "Saved", "Open"}
+	unset := []string{"Schedule", "TickMS", "TickZone", "Undone", "Paired", "StepUndone",
+		"Journal", "Crashes", "Saved", "Open"}
 	seen := map[string]bool{}
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 100, "t", "u"))

@@ -164,7 +164,7 @@ func (u *Compensation) Find(step uint32) (i int, ok bool) {
 // key. It grows when the step is compensated or reset, and when the job continues as new, so that
 // external systems do not mistake the next execution for a duplicate.
 func (j *Job) TimesUndone(r Reader, step uint32, s *dag.Step) uint32 {
-	if j.Round == 0 {
+	if j.Round == 0 && !(j.InputChanged && s.Kind == dag.StepTask) { // only a change gives a new key without a retry
 		return 0
 	}
 	before := ReadRunInfo(r, j.ID).Round // each continue-as-new run has its own side effects

@@ -71,3 +71,14 @@ func (j *Job) SetOption(field protowire.Number, values ...string) {
 	record.Must(err)
 	j.Dirty = true
 }
+
+// MoveToItem changes the entry of its parent's function to which a call belongs.
+func (j *Job) MoveToItem(n uint64) {
+	if j.Opts.ParentItem == n {
+		return
+	}
+	field := j.Opts.ProtoReflect().Descriptor().Fields().ByName("parent_item").Number()
+	j.SetOption(field)
+	j.Raw = protowire.AppendVarint(protowire.AppendTag(j.Raw, field, protowire.VarintType), n)
+	j.Opts.ParentItem = n
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
@@ -13,6 +14,8 @@ type Repair struct {
 	Input    []byte   // the corrected input, as JSON; empty if there is none
 	Step     string   // the step that gets Input; "" stands for the job
 	NoEffect []string // labels of the steps that the operator has found to have had no effect
+	// Answers has the operator's other answers. It is not stored here, but at KeyAnswers.
+	Answers *fsmpb.Answers
 }
 
 // KeyPendingRepair returns the key of the Repair that a child job gets when its parent resumes it.
@@ -110,3 +113,8 @@ func (x *Entry) IsNow() bool { return x.Kind == EntryStep && x.Name == "now" }
 
 // MayAct reports whether the entry is a step or call, and so may have an effect.
 func (x *Entry) MayAct() bool { return x.Kind == EntryCall || (x.Kind == EntryStep && !x.IsNow()) }
+
+// AllAnswers returns Answers with NoEffect.
+func (r *Repair) AllAnswers() *fsmpb.Answers {
+	return &fsmpb.Answers{NoEffect: r.NoEffect, SameKey: r.Answers.GetSameKey(), Repeat: r.Answers.GetRepeat()}
+}

@@ -72,6 +72,9 @@ func (f function) decodeGraph(encoded []byte, ofWorker []string) ([]byte, *dag.G
 // startCall creates the child job of a call in the journal with the header h. If that is not
 // possible, the call fails.
 func (f function) startCall(h *job.Journal, c call) {
+	if f.t.Since(meta.VersionAnswers) && f.resumeCarried(h, c.number) {
+		return
+	}
 	if err := f.createChild(h, c); err != nil {
 		e := f.entry(c.number)
 		e.Child, e.Undoable = record.JobID{}, false

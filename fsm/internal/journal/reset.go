@@ -22,6 +22,7 @@ import (
 func (f function) continueAsNew(input job.Value) {
 	f.stop()
 	h := f.header()
+	f.dropCarried(h)
 	f.t.RemoveUsage(f.j)
 	f.truncate(h, 0, false)
 	f.t.AddUsage(f.j)
@@ -141,6 +142,7 @@ func (f function) dropOutcome(h *job.Journal, e *job.Entry) {
 // function has consumed a signal.
 func RunEnded(t *txn.Tx, j *job.Job) (consumed bool) {
 	each(t, j, func(f function) {
+		f.dropCarried(f.header())
 		consumed = f.truncate(f.header(), 0, false) || consumed
 		t.Del(job.KeyJournal(f.ref))
 	})

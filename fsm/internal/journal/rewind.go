@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -29,6 +30,10 @@ func rewind(t *txn.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
+	repeats, r := manage.AdmitRepeats(t, cmp.Or(plan.Root, j), plan, nil, c.Answers)
+	if r != nil {
+		return txn.Answer{Refusal: r}
+	}
 	for _, cut := range plan.Cuts {
 		f := function{t, cut.Job, cut.Job.Ref(cut.Step)}
 		h := f.header()
@@ -38,11 +43,15 @@ func rewind(t *txn.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
 		}
 		h.Messages.Resend = c.Resend
 		if plan.Root == nil {
+			repeats.Store(t, j)
 			f.rewindUnfinished(h, cut)
 			return txn.Answer{Job: j.ID, State: j.State}
 		}
 		h.RewindTo = cut.Keep + 1
 		f.save(h)
+	}
+	if repeats != nil {
+		return manage.Retry(t, plan.Root, nil, repeats)
 	}
 	return manage.RetryJob(t, &fsmpb.RetryJob{Job: plan.Root.ID[:]})
 }

@@ -35,6 +35,13 @@ func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
 		return txn.Answer{Refusal: refuseEnded(t, j)}
 	}
 	input, r := payload.CheckValue(t, c.Input, j.ID)
+	var repeated []uint32
+	if r == nil && t.Since(meta.VersionAnswers) {
+		t.SpendSteps(j)
+		repeated, r = AdmitChange(t, j, c.Step, c.Answers, func(i uint32) *refusal.Refusal {
+			return mayChangeInput(t, j, i)
+		})
+	}
 	switch {
 	case r != nil:
 	case c.Step != "":
@@ -44,6 +51,9 @@ func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
 	}
 	if r != nil {
 		return txn.Answer{Refusal: r}
+	}
+	for _, i := range repeated {
+		giveNewKey(t, j, i)
 	}
 	j.InputChanged, j.Dirty = true, true
 	updateDerivedFromInput(t, j, c.Step)

@@ -31,11 +31,14 @@ type Effect struct {
 	Why     string // for display
 	Certain bool   // it has succeeded
 
-	sameKey bool // a plain retry would continue it under Key
-	isCheck bool // Why is something to check in the function's code, and there is no Key
-	job     *job.Job
-	step    uint32
-	entry   uint64 // in a function
+	sameKey    bool   // a plain retry would continue it under Key
+	isCheck    bool   // Why is something to check in the function's code, and there is no Key
+	mayKeepKey bool   // the answer "same key" applies
+	isEarlier  bool   // it was under a key that an earlier retry has replaced
+	list       string // the label of the list of child jobs that it is part of, or ""
+	job        *job.Job
+	step       uint32
+	entry      uint64 // in a function
 }
 
 // Answer returns the name by which an operator rules the effect out. Once a retry has given the step
@@ -93,6 +96,8 @@ type effectsReader struct {
 	a     Records
 	left  int // of maxExamined; below 0, effects may have been missed
 	notes map[record.JobID][]uncertaineffect.Task
+	// willCompensate is set to leave out what a cancellation is about to compensate.
+	willCompensate bool
 }
 
 func newEffectsReader(a Records) effectsReader {
@@ -104,7 +109,10 @@ func newEffectsReader(a Records) effectsReader {
 func EffectsOfStep(a Records, j *job.Job, i uint32, h dag.StepHistory, from uint64) (all []Effect, complete bool) {
 	r := newEffectsReader(a)
 	if from > 0 {
-		all = r.journal(j, i, scope{}).ofEntries(from)
+		f := r.journal(j, i, scope{})
+		if all = f.ofEntries(from); from <= f.h.Committed {
+			all = append(all, f.ofCommit())
+		}
 	} else {
 		all = r.ofStep(j, i, h, scope{})
 	}
@@ -145,7 +153,7 @@ func (r *effectsReader) ofStep(j *job.Job, i uint32, h dag.StepHistory, in scope
 		return r.journal(j, i, in).ofWhole()
 	case step.Child():
 		return r.ofChildren(e, h)
-	case step.Waits():
+	case step.Waits(), r.willCompensate && step.Undo != nil && step.Options.UndoUncertain:
 		return nil
 	}
 	if noted := r.ofNotes(e); len(noted) > 0 && (step.Single() || h.Compensated) {
@@ -185,7 +193,7 @@ func (r *effectsReader) ofTask(e Effect, h dag.StepHistory) (all []Effect) {
 	for back := uint32(1); s.Marked(job.MarkMayHaveActed) && back <= min(s.Epoch, maxEarlierKeys); back++ {
 		all = append(all, Effect{
 			Label: e.Label, Key: job.IdempotencyKey(ref, step.Name, generation-back), job: j, step: e.step,
-			Why: "it has run before an earlier retry, under another idempotency key",
+			Why: "it has run before an earlier retry, under another idempotency key", isEarlier: true,
 		})
 	}
 	return all
@@ -214,6 +222,7 @@ func (r *effectsReader) ofNotes(e Effect) (all []Effect) {
 			noted := e
 			noted.Key = task.Key
 			noted.Why = "it was not compensated"
+			noted.isEarlier = step.Single() && task.Key != present
 			noted.sameKey = e.sameKey && (task.Key == present || !step.Single())
 			all = append(all, noted)
 		}
@@ -253,7 +262,7 @@ func (r *effectsReader) ofChildren(e Effect, h dag.StepHistory) (all []Effect) {
 	for _, at := range links {
 		in := scope{prefix: e.Label, sameKeys: e.sameKey}
 		if at.Shard > 0 {
-			in.prefix = fmt.Sprintf("%s#%d", e.Label, at.Shard-1)
+			in.prefix = itemLabel(e.Label, at.Shard)
 		}
 		if r.left--; r.left < 0 {
 			break
@@ -265,6 +274,9 @@ func (r *effectsReader) ofChildren(e Effect, h dag.StepHistory) (all []Effect) {
 			deleted.Label = in.prefix
 			all = append(all, ofDeletedChild(deleted, record.JobID(r.a.Get(record.KeyChild(at))), h.Succeeded))
 		}
+	}
+	for n := range all {
+		all[n].list = e.Label
 	}
 	return all
 }
@@ -281,7 +293,7 @@ func ofDeletedChild(e Effect, child record.JobID, succeeded bool) Effect {
 func (r *effectsReader) ofJob(j *job.Job, in scope) (all []Effect) {
 	whole := Effect{Label: in.prefix, Certain: true, job: j}
 	switch {
-	case !j.State.Ended():
+	case !j.State.Ended() && !r.willCompensate:
 		whole.Why = "its child job is still running"
 		return []Effect{whole}
 	case j.Plan.Graph.Again != nil && job.ReadRunInfo(r.a, j.ID).Number > 0:

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
@@ -16,15 +17,19 @@ type journalReader struct {
 	h       *job.Journal
 	entries []*job.Entry // by number, without their values
 	// reversed has the entries whose compensations have run. That may include the one after the last.
-	reversed map[uint64]bool
+	reversed    map[uint64]bool
+	carriedKeys map[string]uint32 // see job.Carried
 }
 
 func (r *effectsReader) journal(j *job.Job, i uint32, in scope) journalReader {
 	f := journalReader{family: r, j: j, ref: j.Ref(i), in: in, reversed: map[uint64]bool{}}
 	f.h = job.ReadJournal(r.a, f.ref)
+	if r.a.Since(meta.VersionAnswers) {
+		f.carriedKeys = j.ReadCarried(r.a, i, f.h).StepKeys()
+	}
 	f.entries = make([]*job.Entry, f.h.Count+1)
 	r.left -= len(f.entries)
-	compensated := j.Steps[i].Compensated()
+	compensated := j.Steps[i].Compensated() || r.willCompensate
 	ahead := false // a compensation waits for the next step or call
 	for n := uint64(1); n <= f.h.Count; n++ {
 		e := job.ReadEntry(r.a, f.ref, n)
@@ -59,6 +64,9 @@ func (f journalReader) keyOf(e *job.Entry) string {
 	generation := f.j.TimesUndone(f.family.a, f.ref.Step, function)
 	if e.KeyGeneration != 0 {
 		generation = e.KeyGeneration - 1
+	}
+	if carried, ok := f.carriedKeys[f.h.KeySuffix(e.Name, e.Occurrence)]; ok {
+		generation = carried
 	}
 	key := job.IdempotencyKey(f.ref, function.Name, generation)
 	if e.Name == "" {

@@ -12,8 +12,8 @@ import (
 )
 
 // A fork does the work of its original under other idempotency keys, so a later retry of the
-// original does it twice. The original therefore records its forks, and a retry warns of them. A
-// fork may also replace the original, which then never runs again: even a fork that fails may have
+// original does it twice. The original therefore records its forks, and a retry asks about them. A
+// fork of a failed job replaces it, which then never runs again: even a fork that fails may have
 // done a part of the work. All of this is stored in the original's options, so it outlives a fork
 // that retention deletes first.
 
@@ -26,9 +26,16 @@ func MayReplace(t *txn.Tx, namespace string, o *fsmpb.JobOptions) *refusal.Refus
 	if !o.ForkReplaces || !t.Since(meta.VersionForks) {
 		return nil
 	}
-	switch original := t.Lookup(o.ForkOf); {
-	case original == nil || original.Namespace != namespace:
+	original := t.Lookup(o.ForkOf)
+	if original == nil || original.Namespace != namespace {
 		return txn.UnknownJob(o.ForkOf).Refusal
+	}
+	return MayReplaceJob(t, original)
+}
+
+// MayReplaceJob is MayReplace for an original that exists.
+func MayReplaceJob(a Ancestry, original *job.Job) *refusal.Refusal {
+	switch {
 	case !original.State.Ended() || original.State == record.JobSuccess:
 		return refusal.New(refusal.CodeConflict,
 			"job %s is %s, and only a failed or canceled job can be replaced", original.ID, original.State)
@@ -36,7 +43,7 @@ func MayReplace(t *txn.Tx, namespace string, o *fsmpb.JobOptions) *refusal.Refus
 		return refusal.New(refusal.CodeConflict,
 			"job %s compensates another job, and cannot be replaced: retry it instead", original.ID)
 	default:
-		return mayTakeWork(t, original)
+		return mayTakeWork(a, original)
 	}
 }
 
@@ -49,7 +56,7 @@ func mayTakeWork(a Ancestry, j *job.Job) *refusal.Refusal {
 	r := refuseReplaced(j, replaced)
 	if lookup(a, replaced.Opts.ReplacedBy) == nil {
 		r.Message += ", which has been deleted. If neither that job nor a fork of it did the work, " +
-			"run `fanfold job fork " + j.ID.String() + "` without --replace"
+			"run `fanfold job fork " + jobWords(j) + " --force`"
 	} else {
 		r.Message += ". If that job has failed too, retry it or fork it instead"
 	}
@@ -62,19 +69,23 @@ func MayRetryReplaced(a Ancestry, j *job.Job) *refusal.Refusal {
 	if !a.Since(meta.VersionForks) {
 		return nil
 	}
-	return cmp.Or(mayTakeWork(a, j), RefuseReplacedDescendant(j))
+	return cmp.Or(mayTakeWork(a, j), RefuseReplacedDescendant(a, j))
 }
 
 // RefuseReplacedDescendant rejects running the children of j again, if one of them was replaced. A
 // redrive stores the text, so it must not change.
-func RefuseReplacedDescendant(j *job.Job) *refusal.Refusal {
+func RefuseReplacedDescendant(a Ancestry, j *job.Job) *refusal.Refusal {
 	below, ok := record.JobIDOf(j.Opts.ReplacedDescendant)
 	if !ok {
 		return nil
 	}
+	replace := " --replace"
+	if a.Since(meta.VersionAnswers) {
+		replace = ""
+	}
 	return refusal.New(refusal.CodeConflict,
 		"job %s would repeat the work of job %s, which was replaced by a fork. To continue with that fork's result, "+
-			"run `fanfold job fork %[1]s --replace --from NEXT --result STEP=VALUE`. "+
+			"run `fanfold job fork %[1]s"+replace+" --from NEXT --result STEP=VALUE`. "+
 			"If no step is left to run, delete job %[1]s", j.ID, below)
 }
 
@@ -157,7 +168,7 @@ func MayRetryByFilter(a Ancestry, j *job.Job) *refusal.Refusal {
 		return r
 	}
 	if j.State.Ended() {
-		return RefuseReplacedDescendant(j)
+		return RefuseReplacedDescendant(a, j)
 	}
 	return nil
 }

@@ -131,7 +131,7 @@ func StillNeeded(t *txn.Tx, j *job.Job) bool {
 func neededByParent(t *txn.Tx, c *job.Job) bool {
 	p, at := workflow.Parent(t, c)
 	if p == nil {
-		return false
+		return isCarried(t, c)
 	}
 	t.Spend(3 * txn.KeyCost)
 	// A detached child is needed only until its result is collected, which a paused parent

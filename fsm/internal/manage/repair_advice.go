@@ -112,7 +112,7 @@ func (p *planner) adviseFork(
 		}
 	}
 	r.Message += ". A new job repeats nothing if you start it with `fanfold job fork " + jobWords(j) +
-		" --from " + shellWord(j.Plan.Graph.Step(from).Name) + " --replace -i INPUT`"
+		" --from " + shellWord(j.Plan.Graph.Step(from).Name) + " -i INPUT`"
 	return r
 }
 

@@ -38,6 +38,10 @@ func repairJob(t *txn.Tx, j *job.Job, asked job.Repair) txn.Answer {
 		return txn.Answer{Refusal: r}
 	}
 	last := len(plan.pending) - 1
+	repeats, r := AdmitRepeats(t, root, nil, plan, asked.AllAnswers())
+	if r != nil {
+		return txn.Answer{Refusal: r}
+	}
 	change, r := prepareRepair(t, root, plan.pending[last].Repair)
 	if r != nil {
 		return txn.Answer{Refusal: r}
@@ -47,7 +51,7 @@ func repairJob(t *txn.Tx, j *job.Job, asked job.Repair) txn.Answer {
 	}
 	storePending(t, plan.pending[:last])
 	claimForRetry(t, root)
-	reopen(t, root, change)
+	reopen(t, root, change, repeats)
 	return txn.Answer{Job: root.ID, State: root.State}
 }
 
@@ -84,12 +88,19 @@ const errChangedSince = "job %s has changed since its repair was accepted: repea
 
 // reopenRepaired reopens a child job for its parent.
 func reopenRepaired(t *txn.Tx, j *job.Job, repair job.Repair) *refusal.Refusal {
+	if t.Since(meta.VersionAnswers) {
+		repair.Answers = inheritedAnswers(t, j)
+	}
 	change, r := prepareRepair(t, j, repair)
 	if r != nil {
 		forgetPendingRepair(t, j)
 		return refusal.New(refusal.CodeConflict, errChangedSince, j.ID)
 	}
-	reopen(t, j, change)
+	repeats, r := admitChild(t, j, change, repair.NoEffect)
+	if r != nil {
+		return r
+	}
+	reopen(t, j, change, repeats)
 	return nil
 }
 

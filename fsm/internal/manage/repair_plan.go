@@ -23,14 +23,22 @@ type RepairPlan struct {
 
 	pending   []pendingRepair // for that job, and then for each ancestor that resumes it
 	confirmed []Effect        // what the operator has ruled out
-	open      []Effect        // what a refusal asks the operator to look up
 	examined  int
 }
 
-// Addresses reports whether the operator has ruled out an effect of a step, or is asked about one.
-func (p *RepairPlan) Addresses(id record.JobID, step uint32) bool {
-	isOfStep := func(e Effect) bool { return e.job.ID == id && e.step == step }
-	return slices.ContainsFunc(p.confirmed, isOfStep) || slices.ContainsFunc(p.open, isOfStep)
+// hasSettled reports whether the operator has ruled out an effect for the repair. p may be nil.
+func (p *RepairPlan) hasSettled(e Effect) bool {
+	return p != nil && !e.Certain && slices.ContainsFunc(p.confirmed, func(settled Effect) bool {
+		return settled.job.ID == e.job.ID && settled.step == e.step && settled.entry == e.entry
+	})
+}
+
+// changeOf returns what the repair changes in j, or nil. p may be nil.
+func (p *RepairPlan) changeOf(j *job.Job) *InputChange {
+	if p == nil || p.pending[0].job.ID != j.ID {
+		return nil
+	}
+	return p.Change
 }
 
 // correction is the new input of one job of a family.
@@ -108,7 +116,6 @@ func PlanRepair(a Records, j *job.Job, asked job.Repair) (*RepairPlan, *refusal.
 		return plan, r
 	}
 	if r = p.refuseOpen(); r != nil {
-		plan.open = p.open[:min(len(p.open), maxAsked)]
 		return plan, r
 	}
 	plan.Warnings = append(p.warnings, p.closingWarnings()...)
@@ -342,11 +349,18 @@ func (p *planner) confirm(effects []Effect) (rest []Effect) {
 		p.succeeded[e.Label] = p.succeeded[e.Label] || e.Certain
 		if !e.Certain && slices.Contains(p.asked.NoEffect, e.Answer()) {
 			p.confirmed = append(p.confirmed, e)
-		} else {
+		} else if !p.leavesToWalk(e) {
 			rest = append(rest, e)
 		}
 	}
 	return rest
+}
+
+// leavesToWalk reports whether the operator has accepted that an effect runs again. FindRepeats then checks
+// that the answer applies.
+func (p *planner) leavesToWalk(e Effect) bool {
+	given := withoutEpochs(p.asked.Answers)
+	return !e.isCheck && (e.repeatsBy(given) || (e.entry == 0 && e.job.ID == p.top.ID && covers(given.SameKey, e.Label)))
 }
 
 // ruleOut rejects work of j that would certainly be done twice, and collects what may be.

@@ -19,13 +19,18 @@ import (
 // compensated, was replaced, is a child job that only its parent can retry, or would overlap another
 // job of its schedule), TYPE_MISMATCH (its tasks are in use with other types), EXISTS (another job
 // holds its unique key, or that of its top-level job). With an input, also those of PlanRepair.
+// CONFLICT also asks for answers; see FindRepeats.
 func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
 	j := t.Lookup(c.Job)
 	if j == nil {
 		return txn.UnknownJob(c.Job)
 	}
 	if (len(c.Input) > 0 || len(c.NoEffect) > 0) && t.Since(meta.VersionRepair) {
-		return repairJob(t, j, job.Repair{Input: c.Input, Step: c.Step, NoEffect: c.NoEffect})
+		repair := job.Repair{Input: c.Input, Step: c.Step, NoEffect: c.NoEffect}
+		if t.Since(meta.VersionAnswers) {
+			repair.Answers = c.Answers
+		}
+		return repairJob(t, j, repair)
 	}
 	if r := MayRetry(t, j); r != nil {
 		return txn.Answer{Refusal: r}
@@ -34,10 +39,19 @@ func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
+	repeats, r := AdmitRepeats(t, j, nil, nil, c.Answers)
+	if r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	return Retry(t, j, change, repeats)
+}
+
+// Retry is RetryJob after all checks. change and repeats may be nil.
+func Retry(t *txn.Tx, j *job.Job, change *InputChange, repeats *Repeats) txn.Answer {
 	if t.Since(meta.VersionFamilyRetry) {
 		claimForRetry(t, j)
 	}
-	reopen(t, j, change)
+	reopen(t, j, change, repeats)
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
@@ -77,8 +91,9 @@ func mayReopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	return t.Env.Hooks.MayReopen(t, j)
 }
 
-// reopen returns an ended job to RUNNING and starts its next round. change may be nil.
-func reopen(t *txn.Tx, j *job.Job, change *InputChange) {
+// reopen returns an ended job to RUNNING and starts its next round. change and repeats may be nil.
+func reopen(t *txn.Tx, j *job.Job, change *InputChange, repeats *Repeats) {
+	repeats.Store(t, j)
 	t.ClearTimer(j.PurgeMS, record.TimerPurgeJob, record.TaskRef{Job: j.ID})
 	t.Env.Hooks.EndUndone(t, j)
 	forgetFailedChild(t, j)
@@ -93,7 +108,7 @@ func reopen(t *txn.Tx, j *job.Job, change *InputChange) {
 		if workflow.MayStart(t, j) {
 			j.NotBefore = 0
 		}
-		rerun(t, j, change)
+		rerun(t, j, change, repeats)
 	} else {
 		retryV4(t, j)
 	}

@@ -1,6 +1,8 @@
 package manage
 
 import (
+	"bytes"
+
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
@@ -13,7 +15,7 @@ import (
 
 // rerun prepares the steps of an ended job for a retry, as dag.Graph.Rerun decides. change is nil
 // unless the job gets a new input.
-func rerun(t *txn.Tx, j *job.Job, change *InputChange) {
+func rerun(t *txn.Tx, j *job.Job, change *InputChange, repeats *Repeats) {
 	history := t.History(j)
 	adoptCompensation(t, j, history)
 	forgetFailure(t, j)
@@ -28,7 +30,7 @@ func rerun(t *txn.Tx, j *job.Job, change *InputChange) {
 		i, s := uint32(n), &j.Steps[n]
 		switch {
 		case action.Runs():
-			rerunStep(t, j, i, action, history[n])
+			rerunStep(t, j, i, action, history[n], repeats.keepsKeyOf(i))
 			change.repairJournal(t, j, i)
 			j.Left++
 		case !history[n].Succeeded && s.State != record.TaskSkipped:
@@ -61,8 +63,8 @@ func forgetFailure(t *txn.Tx, j *job.Job) {
 }
 
 // rerunStep returns a step to BLOCKED for a retry. action decides whether the step resumes with its
-// partial results or starts clean.
-func rerunStep(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction, h dag.StepHistory) {
+// partial results or starts clean, and keepsKey whether it does the latter under its old key.
+func rerunStep(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction, h dag.StepHistory, keepsKey bool) {
 	s, sp, ref := &j.Steps[i], &j.Plan.Steps[i], j.Ref(i)
 	if h.Began && s.DelayDue == 0 && sp.Opts.DelayMS > 0 {
 		s.DelayDue = t.Now // the delay passed below VersionRerun, which did not store DelayDue
@@ -78,9 +80,16 @@ func rerunStep(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction, h dag.St
 	}
 	switch {
 	case action != dag.RerunResume:
-		startClean(t, j, i, h)
+		if keepsKey {
+			startUnderOldKey(t, j, i, h)
+		} else {
+			startClean(t, j, i, h)
+		}
 		if action == dag.RerunReset {
 			s.Marks &= job.MarkMayHaveActed
+			if keepsKey {
+				s.Marks |= job.MarkBegan
+			}
 			s.DelayDue = 0
 			forgetCorrection(t, j, i)
 		}
@@ -126,6 +135,22 @@ func startClean(t *txn.Tx, j *job.Job, i uint32, h dag.StepHistory) {
 	}
 	s.Fence = record.Fence{}
 	s.Marks &^= job.MarkBegan
+}
+
+// startUnderOldKey removes what a step has produced, but keeps its idempotency key or its child job. It
+// still counts as begun, because its effect may be in place.
+func startUnderOldKey(t *txn.Tx, j *job.Job, i uint32, h dag.StepHistory) {
+	s, sp := &j.Steps[i], &j.Plan.Steps[i]
+	if !sp.Plain() {
+		clearGroup(t, j, i)
+		return
+	}
+	if link := t.Get(record.KeyChild(j.Ref(i))); sp.Step.Child() && len(link) > len(record.JobID{}) {
+		t.Set(record.KeyChild(j.Ref(i)), bytes.Clone(link[:len(record.JobID{})])) // its failure was tolerated
+	}
+	keepSuccess(t, j, i, h)
+	clearStep(t, j, i)
+	payload.DropCheckpoints(t, j.Ref(i), &s.Task)
 }
 
 // keepSuccess moves the successful attempt of a single task from its result, which is about to be

@@ -169,6 +169,7 @@ const (
 
 	VersionNoEffect     = Version12 // a worker states a rejection, and no error is judged by its text
 	VersionLateSubSteps = Version12 // a sub-step is recorded after its attempt's timeout
+	VersionAnswers      = Version12 // an action that could repeat an effect needs fsmpb.Answers
 	VersionStepRules    = Version12 // job.Step.V12Rules
 	VersionCommit       = Version12 // WriteJournal.spent, commit and final
 	VersionErrorChains  = Version12 // Error.chain

@@ -9,6 +9,8 @@ const (
 	wholeJobs     = "it submits, signals, cancels or purges whole jobs by rules that its own package tests"
 )
 
+var answers = &fsmpb.Answers{NoEffect: []string{"n"}, SameKey: []string{"s"}, Repeat: []string{"r"}}
+
 // Table has one row for each line of fsm/testdata/log.golden, in the same order. Append a row for a
 // new command or a new field, and never change the Golden of an existing row. Then extend the file:
 //
@@ -267,4 +269,7 @@ var Table = []Row{
 		Records: []*fsmpb.JournalRecord{{NoEffect: true}},
 	}},
 	{Golden: submitWith(&fsmpb.JobOptions{TickZone: "+01:00[Europe/Berlin]"})},
+	{Golden: &fsmpb.RetryJob{Job: id, Answers: answers}},
+	{Golden: &fsmpb.ChangeInput{Job: id, Input: one, Answers: answers}},
+	{Golden: &fsmpb.StartRedrive{Id: id, Bulk: &fsmpb.Bulk{Action: fsmpb.Bulk_RETRY, Answers: answers}}},
 }

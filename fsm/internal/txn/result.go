@@ -123,9 +123,10 @@ type Grant struct {
 	// MayOverlap lets the attempt continue when its worker cannot renew the lease. It is never set
 	// before VersionSilence.
 	MayOverlap bool
-	AtMostOnce bool // see dag.Options.AtMostOnce
-	V12Rules   bool // see job.Step.V12Rules
-	Paired     bool // the task has a compensation
+	AtMostOnce bool              // see dag.Options.AtMostOnce
+	StepUndone map[string]uint32 // see job.Carried.Keys
+	V12Rules   bool              // see job.Step.V12Rules
+	Paired     bool              // the task has a compensation
 
 	MaxAttempts uint32 // of the retry policy
 	// Journal is set for a durable function that has one.

@@ -165,7 +165,7 @@ func failing(tk *job.Task) bool {
 
 // stuck reports whether a function is held, or keeps failing.
 func (c Candidate) stuck(function dag.StepID) bool {
-	return failing(&c.j.Steps[function].Task) || c.z.v.storedHold(c.j, uint32(function)) != nil
+	return failing(&c.j.Steps[function].Task) || c.z.v.holdOf(c.j, uint32(function)) != nil
 }
 
 // LeftToParent reports whether a failed child job cannot be retried alone, while its top-level job
@@ -222,9 +222,18 @@ func (c Candidate) Rewind(from string) (cut *fsmpb.JournalCut, rejection string)
 	return cut, ""
 }
 
-// RetryWarning returns the warnings of the job's RetryEffects, or "". cut is nil, or from Rewind.
+// Unanswered returns the refusal of a retry that could repeat or skip an effect, or "". cut is nil, or from
+// Rewind.
+func (c Candidate) Unanswered(cut *fsmpb.JournalCut, given *fsmpb.Answers) string {
+	if r := c.z.v.retryEffects(c.ID, cut, nil, given).Refusal; r != nil {
+		return r.Message
+	}
+	return ""
+}
+
+// RetryWarning returns the warnings of the job's RetryEffects, or "".
 func (c Candidate) RetryWarning(cut *fsmpb.JournalCut) string {
-	return joinNotes(c.z.v.walkLaterRetry(c.ID, cut).effects().Warnings, "")
+	return strings.Join(c.z.v.retryEffects(c.ID, cut, nil, nil).Warnings, "; ")
 }
 
 // Selected describes the job for an AdvanceBulk command. If doing is not nil, the command will skip

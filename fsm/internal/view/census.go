@@ -160,7 +160,7 @@ func (c *census) count(j *job.Job, t censusTask) {
 	if tk == nil || (tk.State != record.TaskRetry && tk.Tries == 0) {
 		return
 	}
-	if step.Function() && c.v.storedHold(j, t.ref.Step) != nil {
+	if step.Function() && c.v.holdOf(j, t.ref.Step) != nil {
 		return // HeldFunctions has it
 	}
 	route := shape.steps[t.ref.Step]

@@ -95,3 +95,9 @@ func (v View) stuckCallWarnings(j *job.Job, g *dag.Graph) (warnings []string) {
 	})
 	return warnings
 }
+
+// reverted reports whether the steps of a job were compensated.
+func (v View) reverted(id record.JobID) bool {
+	u := job.ReadCompensation(v.Disk, id)
+	return u != nil && u.State == job.CompensationDone && (u.Reverted || !u.Marked)
+}

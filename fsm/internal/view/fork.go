@@ -21,12 +21,14 @@ type Fork struct {
 	Graph, Input []byte
 	Options      *fsmpb.JobOptions
 	// Plan says which results of the old job are reused. The other steps run from scratch.
-	Plan []RerunStep
-	// Warnings name the work that the fork may do a second time.
+	Plan     []RerunStep
 	Warnings []string
-	// NoRepair is set if the fork must not replace the original: none of its steps reads its new
-	// input, or it would repeat the work of a child's replacement.
-	NoRepair *refusal.Refusal
+
+	original *job.Job
+	effects  []manage.Effect // that it could repeat or skip
+	tooLarge bool
+	unread   *refusal.Refusal // none of its steps reads its new input
+	noRepair *refusal.Refusal // it would repeat the work of a child's replacement
 }
 
 // forkDoc is the input of a forked job; see dag.Graph.Fork.

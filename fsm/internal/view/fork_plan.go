@@ -17,7 +17,7 @@ type forkPlan struct {
 	actions   []dag.RerunAction
 	leftOut   []bool                      // steps that are omitted and that nothing in the fork refers to
 	decidedBy map[record.KeyHash]dag.Expr // replacements for the expressions of conditions
-	undone    namedList                   // compensated steps that do not run again, because their results are given
+	undone    []uint32                    // compensated steps that do not run again, because their results are given
 }
 
 // reused reports whether the fork keeps the result of step i.
@@ -47,7 +47,7 @@ func (v View) planFork(j *job.Job, from string, newInput bool, results map[strin
 				g.Steps[i].Name, from)
 		}
 		if p.history[i].Compensated && !g.Steps[i].Finally {
-			p.undone.add(maxEffectsNamed, "step "+g.Steps[i].Name)
+			p.undone = append(p.undone, uint32(i))
 		}
 		if h := &p.history[i]; g.Steps[i].Kind != dag.StepSome || h.Succeeded {
 			// Steps that depend on a compensated result run again, as in a retry.

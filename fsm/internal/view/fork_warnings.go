@@ -3,33 +3,16 @@ package view
 import (
 	"bytes"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 )
-
-// forksWarning names the forks of a job, whose work a retry or another fork would repeat. It
-// returns "" if there are none.
-func (v View) forksWarning(j *job.Job) string {
-	if fork, ok := record.JobIDOf(j.Opts.ReplacedBy); ok {
-		return fmt.Sprintf("job %s was replaced by job %s: running it again may do the same work twice",
-			j.ID, v.describeFork(fork))
-	}
-	if len(j.Opts.Forks) == 0 {
-		return v.originalWarning(j)
-	}
-	var forks namedList
-	for _, fork := range slices.Backward(j.Opts.Forks) {
-		id, _ := record.JobIDOf(fork)
-		forks.add(maxEffectsNamed, v.describeFork(id))
-	}
-	return fmt.Sprintf("job %s was forked as %s: running it again may do the same work twice", j.ID, forks)
-}
 
 // originalWarning is for a fork of a failed job whose work the original or a later fork has taken
 // up again. It returns "" for other jobs.
@@ -70,59 +53,45 @@ func (v View) describeFork(id record.JobID) string {
 	return fmt.Sprintf("%s (%s)", id, state)
 }
 
-// noteForks adds the warning about the forks of a job whose work a retry does, once.
-func (w *effectsWalk) noteForks(j *job.Job) {
-	if warning := w.v.forksWarning(j); warning != "" && !slices.Contains(w.forked.items, warning) {
-		w.forked.add(maxEffectsNamed, warning)
-	}
-}
-
-// checkFork fills in what a fork may do a second time, and what a new input does not reach. input
+// checkFork fills in what a fork may do a second time or skip, and what a new input does not reach. input
 // and cut may be nil.
 func (v View) checkFork(f *Fork, id record.JobID, p *forkPlan, input []byte, cut *fsmpb.JournalCut) {
 	family := v.Ancestry()
 	j := family.Job(id)
+	f.original = j
 	if job.RefuseDamaged(j) != nil {
 		return
 	}
-	for _, member := range manage.Lineage(family, j) {
-		// A job that has succeeded is forked in order to do its work again.
-		if warning := v.forksWarning(member); warning != "" && j.State != record.JobSuccess {
-			f.Warnings = append(f.Warnings, warning)
-		}
+	if warning := v.originalWarning(j); warning != "" && j.State != record.JobSuccess {
+		f.Warnings = append(f.Warnings, warning)
 	}
-	var repeats namedList
+	if j.State != record.JobSuccess { // a job that has succeeded is forked in order to do its work again
+		f.effects = manage.EffectsOfForks(family, j)
+	}
 	for i, h := range p.history {
 		s := p.graph.Step(dag.StepID(i))
-		if j.State == record.JobSuccess || !p.actions[i].Runs() || s.Finally {
+		if !p.actions[i].Runs() || s.Finally {
 			continue
 		}
 		var from uint64
 		if s.Name == cut.GetStep() {
 			from = cut.Entry
 		} else if h.Began && (s.Child() || s.Function()) { // the mark does not say which step has that child
-			f.NoRepair = manage.RefuseReplacedDescendant(j)
+			f.noRepair = manage.RefuseReplacedDescendant(family, j)
 		}
 		effects, complete := manage.EffectsOfStep(v.records(), j, uint32(i), h, from)
-		for _, e := range effects {
-			repeats.add(maxEffectsNamed, describeEffect(e))
+		if !j.State.Ended() && !j.Steps[i].State.Ended() && (s.Child() || !s.Waits()) {
+			effects = []manage.Effect{manage.Certainty(j, uint32(i), "the original job is to run it too")}
 		}
-		if !complete {
-			repeats.add(maxEffectsNamed, "step "+s.Name+", because it has too many child jobs to check")
-		}
+		f.effects = append(f.effects, effects...)
+		f.tooLarge = f.tooLarge || !complete
 	}
-	if f.NoRepair != nil {
-		f.Warnings = append(f.Warnings, f.NoRepair.Message)
-	}
-	if list := repeats.String(); list != "" {
-		f.Warnings = append(f.Warnings, "the new job has new idempotency keys, and may repeat the effect of "+list)
-	}
-	if list := p.undone.String(); list != "" {
-		f.Warnings = append(f.Warnings, "the new job can succeed without the effect of "+list+", which was "+
-			"compensated and does not run again if its result is given: fork from it instead")
+	for _, i := range p.undone {
+		const why = "it was compensated, and the new job would succeed without its effect: fork from it instead"
+		f.effects = append(f.effects, manage.Certainty(j, i, why))
 	}
 	if lacks := v.forkLacks(j); lacks != "" {
-		f.Warnings = append(f.Warnings, "even as a replacement, the new job lacks what a retry would keep: "+lacks)
+		f.Warnings = append(f.Warnings, "the new job lacks what a retry would keep: "+lacks)
 	}
 	if input == nil {
 		return
@@ -132,19 +101,35 @@ func (v View) checkFork(f *Fork, id record.JobID, p *forkPlan, input []byte, cut
 		return
 	}
 	if unread := change.RefuseUnread(j); unread != nil {
-		f.NoRepair = unread
-		f.Warnings = append(f.Warnings, unread.Message)
+		f.unread = unread
 	} else {
 		f.Warnings = append(f.Warnings, outdatedWarnings("fork", family, j, change)...)
 	}
 }
 
-func describeEffect(e manage.Effect) string {
-	text := "step " + e.Label + ", because " + e.Why
-	if e.Key != "" {
-		text += " (idempotency key " + e.Key + ")"
+// AdmitFork decides whether a fork may be made, and whether it replaces its original. The questions are
+// for a dry run. force permits what no answer covers.
+func (v View) AdmitFork(f *Fork, given *fsmpb.Answers, force bool) (q manage.Questions, r *refusal.Refusal) {
+	family := v.Ancestry()
+	j := f.original
+	hasFailed := j.State.Ended() && j.State != record.JobSuccess && family.Since(meta.VersionForks)
+	isTaken := manage.ReplacedAbove(family, j) != nil || f.noRepair != nil || len(j.Opts.UndoOf) > 0
+	f.Options.ForkReplaces = hasFailed && !(force && isTaken)
+	switch parent := manage.Above(family, j); {
+	case f.unread != nil:
+		return q, f.unread
+	case force || !hasFailed:
+	case f.noRepair != nil:
+		return q, f.noRepair
+	case isTaken:
+		return q, manage.MayReplaceJob(family, j)
+	case parent != nil:
+		return q, refusal.New(refusal.CodeConflict, "job %s is part of job %s, which would not get the fork's result "+
+			"and could never be retried: retry that job instead, or fork with --force", j.ID, parent.ID)
 	}
-	return text
+	q.TooLarge = f.tooLarge && !manage.RepeatsAll(given)
+	q.Ask(f.effects, given)
+	return q, q.Refusal("fork", j)
 }
 
 // forkLacks names what ties others to a failed or canceled job, and does not pass to its fork.

@@ -53,12 +53,11 @@ func (v View) heldFunction(kind uint32) HeldFunction {
 	v.Disk.Scan(job.KeyOffers(job.OfferHeld, kind), job.KeyOffers(job.OfferHeld, kind+1), func(k, _ []byte) bool {
 		if f.Jobs < maxHeldRead {
 			_, _, ref := job.ParseOffer(k)
-			x := v.storedHold(job.ReadJob(v.Disk, ref.Job), ref.Step)
+			x := v.holdOf(job.ReadJob(v.Disk, ref.Job), ref.Step)
 			if x == nil {
 				return true
 			}
 			if f.Jobs == 0 {
-				x.Reason = v.holdReason(job.ReadJob(v.Disk, ref.Job), ref.Step, x)
 				f.Job, f.Entry, f.Reason, f.SinceMS = ref.Job, x.Entry, x.Reason, v.State.Shown(x.SinceMS)
 			}
 		}
@@ -70,15 +69,6 @@ func (v View) heldFunction(kind uint32) HeldFunction {
 
 // holdOf returns why a function is held, or nil. j may be nil.
 func (v View) holdOf(j *job.Job, step uint32) *job.Hold {
-	x := v.storedHold(j, step)
-	if x != nil {
-		x.Reason = v.holdReason(j, step, x)
-	}
-	return x
-}
-
-// storedHold is holdOf with the reason as the worker has given it, which is not for display.
-func (v View) storedHold(j *job.Job, step uint32) *job.Hold {
 	if j == nil || j.State.Ended() {
 		return nil
 	}

@@ -104,12 +104,11 @@ func (v View) describeCut(ref record.TaskRef, cut *fsmpb.JournalCut) string {
 		cut.Entry, count, e.Kind, job.EntryLabel(e.Name, e.Occurrence))
 }
 
-// RetryNote returns the warnings of a plain retry: its RetryEffects, and that it would replay the
-// error that has failed the job.
+// RetryNote says if a plain retry would only replay the error that has failed the job.
 func (v View) RetryNote(id record.JobID) (note string, err error) {
 	defer record.Catch(&err)
 	if j := job.ReadJob(v.Disk, id); j != nil {
-		note = joinNotes(v.walkRetry(id, nil).effects().Warnings, v.retryNote(j, v.StoredGraph(j.Graph)))
+		note = v.retryNote(j, v.StoredGraph(j.Graph))
 	}
 	return note, nil
 }
@@ -159,7 +158,7 @@ func (v View) retryNote(j *job.Job, g *dag.Graph) string {
 }
 
 const noteOfReplay = "a plain retry replays the recorded results, and fails again unless the code has changed: " +
-	"`fanfold job retry --from ENTRY --dry-run` shows what a rewind would repeat"
+	"`fanfold job retry --from ENTRY` runs an entry again"
 
 // forkCut returns the entry that a fork starts from, or nil if from names no entry but a step.
 func (v View) forkCut(j *job.Job, from string, newInput bool) (*fsmpb.JournalCut, error) {

@@ -78,8 +78,11 @@ func (v View) grant(session uint64, f record.Fence, l *dispatch.Lease, queue str
 		}
 	}
 	var journal *job.Excerpt
+	var stepUndone map[string]uint32
 	if s.Function() {
-		journal = job.ReadExcerpt(v.Disk, l.Ref, job.ReadJournal(v.Disk, l.Ref), false)
+		h := job.ReadJournal(v.Disk, l.Ref)
+		journal = job.ReadExcerpt(v.Disk, l.Ref, h, false)
+		stepUndone = j.ReadCarried(v.Disk, l.Ref.Step, h).StepKeys()
 	}
 	return txn.Grant{
 		Session: session, Fence: f, Task: l.Ref, Kind: kind, Step: s.Name, Workflow: g.Name, Queue: queue,
@@ -89,6 +92,6 @@ func (v View) grant(session uint64, f record.Fence, l *dispatch.Lease, queue str
 		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: g.Decides(dag.StepID(l.Ref.Step)),
 		Undone: j.TimesUndone(v.Disk, l.Ref.Step, s), AtMostOnce: s.Options.AtMostOnce,
 		V12Rules: j.Steps[l.Ref.Step].V12Rules, Paired: s.Undo != nil, TickZone: j.Opts.GetTickZone(),
-		MayOverlap: !limited && v.mayOverlap(j, g, l.Ref.Step),
+		StepUndone: stepUndone, MayOverlap: !limited && v.mayOverlap(j, g, l.Ref.Step),
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/wording"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -105,34 +106,19 @@ func (v View) RepairHint(id record.JobID) (hint *manage.RepairHint, err error) {
 	return manage.SuggestRepair(family, family.Job(id)), nil
 }
 
-// ChangeWarning returns the warning for a new input of an unfinished job, or of its named step, or "".
-// A step keeps its idempotency key then, so a service that has seen the old input ignores the new one.
-func (v View) ChangeWarning(id record.JobID, step string) (warning string, err error) {
+// RefuseChange returns the questions about a new input of an unfinished job, or of its named step.
+func (v View) RefuseChange(id record.JobID, step string, given *fsmpb.Answers) (r *refusal.Refusal, err error) {
 	defer record.Catch(&err)
 	family := v.records()
-	j := family.Job(id)
-	if j == nil || j.State.Ended() {
-		return "", nil
-	}
-	var tried namedList
-	for i, h := range family.History(j) {
-		s := j.Plan.Steps[i].Step
-		concerned := s.Name == step || (step == "" && s.Reads(dag.OpInput))
-		if !concerned || j.Steps[i].State.Ended() || s.Child() {
-			continue
-		}
-		effects, _ := manage.EffectsOfStep(family, j, uint32(i), h, 0)
-		for _, e := range effects {
-			if !e.Certain {
-				tried.add(maxEffectsNamed, "step "+e.Label+" (idempotency key "+e.Key+")")
-			}
+	if j := family.Job(id); j != nil && !j.State.Ended() {
+		var repeated []uint32
+		repeated, r = manage.AdmitChange(family, j, step, given, func(uint32) *refusal.Refusal { return nil })
+		if len(repeated) > 0 && !family.Since(meta.VersionAnswers) {
+			r = refusal.New(refusal.CodeConflict, "a change can give a step a new key only after "+
+				"`fanfold cluster upgrade finish`")
 		}
 	}
-	if len(tried.items) == 0 {
-		return "", nil
-	}
-	return "an attempt with the old input may already have had its effect: " + tried.String() + ". The key stays " +
-		"the same, so the service would then ignore the new input, although the job succeeds. Look the key up", nil
+	return r, nil
 }
 
 // whyChanged is the reason for a step whose input changes. It quotes the error from which the retry

@@ -34,7 +34,7 @@ func (w *effectsWalk) rejectsSameValue(j *job.Job, actions []dag.RerunAction) {
 		rejecter = w.rejecterOfInput(j)
 	case action == dag.RerunResume:
 		if c := w.rejectingChild(j); c != nil { // the walk may take one child of a map for all
-			w.resume(c)
+			w.rejectsSameValue(c, c.Plan.Graph.Rerun(w.family.History(c)))
 		}
 	}
 	if value == nil || rejecter == nil {
@@ -83,13 +83,13 @@ func (w *effectsWalk) rejectingChild(j *job.Job) (c *job.Job) {
 	}
 	left := maxChildrenSearched
 	prefix := record.KeyChild(j.Ref(j.FailedAt.Step))
-	w.v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(key, link []byte) bool {
+	w.v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(_, link []byte) bool {
 		left--
 		_, state, _ := w.v.Disk.JobHead(record.JobID(link))
 		if tolerated := len(link) > len(j.ID); tolerated || state != record.JobFailure {
 			return left > 0
 		}
-		c = w.child(record.ParseChild(key), record.JobID(link))
+		c = w.family.Job(record.JobID(link))
 		return false
 	})
 	if c == nil || !c.Failed {

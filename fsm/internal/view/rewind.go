@@ -54,17 +54,9 @@ func (v View) RetryPlanFrom(id record.JobID, from string) (plan []RerunStep, par
 func (v View) RewindNote(id record.JobID, cut *fsmpb.JournalCut) (note string, err error) {
 	defer record.Catch(&err)
 	if rewind, r := v.PlanRewind(id, cut); r == nil { // the command reports a refusal
-		note = joinNotes(v.walkRetry(id, cut).effects().Warnings, v.describeRewind(rewind))
+		note = v.describeRewind(rewind)
 	}
 	return note, nil
-}
-
-// joinNotes makes one text of warnings and a note that may be empty.
-func joinNotes(warnings []string, note string) string {
-	if note != "" {
-		warnings = append(warnings, note)
-	}
-	return strings.Join(warnings, "; ")
 }
 
 func (v View) describeRewind(rewind *manage.Rewind) string {
@@ -77,8 +69,7 @@ func (v View) describeRewind(rewind *manage.Rewind) string {
 		}
 		g := v.StoredGraph(cut.Job.Graph)
 		if rewind.Root != nil && g.Rerun(cut.Job.History(v.Disk, g))[cut.Step] == dag.RerunRepeat {
-			notes = append(notes, "the job was compensated, so every step that runs again has a new idempotency key, "+
-				"and messages after the first compensated step are sent again")
+			notes = append(notes, "the job was compensated, so its steps get new idempotency keys unless you keep them")
 		}
 		for n := job.ReadJournal(v.Disk, ref).Count; n > cut.Keep; n-- {
 			switch job.ReadEntry(v.Disk, ref, n).Kind {

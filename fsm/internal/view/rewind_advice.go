@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -9,19 +10,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 )
 
-// An operator runs the command that an explanation gives. So a text has the command of a rewind
-// only if rewindHarm finds nothing.
-
-// rewindAnyway ends the advice against a rewind. The cluster cannot tell an alert from a payment,
-// but the operator can.
-func rewindAnyway(j *job.Job, n uint64) string {
-	return fmt.Sprintf("If you know that this is harmless, you can still rewind job %s to entry %d: "+
-		"see `fanfold job retry --help`", j.ID, n)
-}
-
-// rewindHarm says what a rewind to entry n would repeat, forget or drop, or returns "".
+// rewindHarm names the effects that a rewind to entry n would ask about, or returns "".
 func (v View) rewindHarm(j *job.Job, step uint32, n uint64) string {
 	ref := j.Ref(step)
 	h := job.ReadJournal(v.Disk, ref)
@@ -30,20 +22,7 @@ func (v View) rewindHarm(j *job.Job, step uint32, n uint64) string {
 		Journal: h.ID,
 		Entry:   v.startOf(ref, h, min(max(n, 1), h.Count+1)),
 	}
-	return v.walkRetry(j.ID, cut).harm()
-}
-
-// holdReason returns the reason of a hold. A worker may have ended it with a clause that suggests a
-// rewind, which is left out if that is unsafe.
-func (v View) holdReason(j *job.Job, step uint32, hold *job.Hold) string {
-	before, _, suggests := strings.Cut(hold.Reason, wording.RewindCommand)
-	if !suggests || v.rewindHarm(j, step, hold.Entry) == "" {
-		return hold.Reason
-	}
-	if clause := strings.LastIndex(before, ": "); clause >= 0 {
-		return before[:clause]
-	}
-	return before
+	return v.retryEffects(j.ID, cut, nil, nil).Questions.String()
 }
 
 // rewindAdvice returns the end of the explanation of a hold.
@@ -61,29 +40,39 @@ func (x *explainer) rewindAdvice() string {
 			"each recorded call still stands for the same work, you can instead accept their inputs with "+
 			"`fanfold job retry %s --from %s:%d`", x.j.ID, x.sp.Step.Name, h.Count+1)
 	}
+	command := fmt.Sprintf("`fanfold job retry %s --from %s:%d`", x.j.ID, x.sp.Step.Name, hold.Entry)
 	if harm := x.v.rewindHarm(x.j, x.step, hold.Entry); harm != "" {
-		return ". A rewind is not advised: it " + harm + ". Deploy compatible code. " + x.cancelAdvice(h) +
-			". " + rewindAnyway(x.j, hold.Entry)
+		return ". Deploy compatible code. " + x.cancelAdvice(h) + ". A rewind with " + command +
+			" needs an answer for " + harm
 	}
 	if hasAdvice {
 		return ""
 	}
-	return fmt.Sprintf(". If no such code will come, rewind it with `fanfold job retry %s --from %s:%d`, "+
-		"first with --dry-run. Do not rewind if the code has renamed or replaced a step with an effect: "+
-		"only a step of the same name keeps its idempotency key",
-		x.j.ID, x.sp.Step.Name, hold.Entry)
+	return ". If no such code will come, rewind it with " + command
+}
+
+// compensatedEntries returns the entries for which a function has registered a compensation. One that names
+// no entry was registered ahead of the next.
+func (v View) compensatedEntries(ref record.TaskRef, h *job.Journal) map[uint64]bool {
+	covered := map[uint64]bool{}
+	for n := uint64(1); n <= h.Count; n++ {
+		if e := job.ReadEntry(v.Disk, ref, n); e.Kind == job.EntryCompensation && !e.Copied {
+			covered[cmp.Or(e.Undoes, n+1)] = true
+		}
+	}
+	return covered
 }
 
 // cancelAdvice suggests canceling a held function, and says what that costs.
 func (x *explainer) cancelAdvice(h *job.Journal) string {
-	all := x.v.journalEntries(x.j.Ref(x.step), h)
-	covered := all.covered()
+	ref := x.j.Ref(x.step)
+	covered := x.v.compensatedEntries(ref, h)
 	var stays namedList
 	for n := uint64(1); n <= h.Count; n++ {
-		e := all[n]
+		e := job.ReadEntry(x.v.Disk, ref, n)
 		acts := e.Kind == job.EntryStep || e.Kind == job.EntryCall
 		if acts && e.Succeeded() && !e.Undoable && !covered[n] {
-			stays.add(maxEffectsNamed, nameEntry(e, n, ""))
+			stays.add(maxEffectsNamed, fmt.Sprintf("%s %s (entry %d)", e.Kind, job.EntryLabel(e.Name, e.Occurrence), n))
 		}
 	}
 	text := "Failing that, cancel the job, which runs its compensations"
@@ -106,10 +95,6 @@ func (v View) replayAdvice(j *job.Job, n uint64) string {
 	e := job.ReadEntry(v.Disk, ref, n)
 	note := fmt.Sprintf("a plain retry only replays the recorded error of %s %s",
 		e.Kind, job.EntryLabel(e.Name, e.Occurrence))
-	if harm := v.rewindHarm(j, ref.Step, n); harm != "" {
-		return note + ". A rewind is not advised: it " + harm +
-			". Deploy compatible code that recovers from the error, or finish the work by hand. " + rewindAnyway(j, n)
-	}
 	from := fmt.Sprint(n)
 	if g := v.StoredGraph(j.Graph); len(g.FunctionSteps()) > 1 {
 		from = g.Steps[ref.Step].Name + ":" + from

@@ -24,8 +24,8 @@ func (v View) Warnings(id record.JobID) (warnings []string, err error) {
 		warnings = append(warnings, v.caughtChildWarnings(j)...)
 		warnings = append(warnings, v.stuckCallWarnings(j, g)...)
 	}
-	if !j.State.Ended() { // a redrive has nobody else to tell
-		warnings = append(warnings, v.keyWarnings(j)...)
+	if warning := v.keyWarning(j); warning != "" && !j.State.Ended() { // a bulk retry has nobody else to tell
+		warnings = append(warnings, warning)
 	}
 	return warnings, nil
 }

@@ -157,6 +157,9 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head headcache.Item, 
 	gr.Large = input == nil && created
 	if journal != nil {
 		gr.Journal = job.ReadExcerpt(t, ref, journal, journal.LikelyInMemory(t, ref, tk.Session, t.Now))
+		if t.Since(meta.VersionAnswers) {
+			gr.StepUndone = j.ReadCarried(t, ref.Step, journal).StepKeys()
+		}
 		if journal.SignalWindow > 0 {
 			gr.Journal.Signals = t.Env.Hooks.PeekSignals(t, j, int(journal.SignalWindow))
 		}

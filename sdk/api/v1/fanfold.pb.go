@@ -2301,7 +2301,8 @@ type RetryJobRequest struct {
 	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	// With from: a message that differs from the one that the function has sent before is sent too,
 	// and does not hold the job. From cluster version 8.
-	Resend        bool `protobuf:"varint,4,opt,name=resend,proto3" json:"resend,omitempty"`
+	Resend        bool     `protobuf:"varint,4,opt,name=resend,proto3" json:"resend,omitempty"`
+	Answers       *Answers `protobuf:"bytes,5,opt,name=answers,proto3" json:"answers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2362,6 +2363,13 @@ func (x *RetryJobRequest) GetResend() bool {
 		return x.Resend
 	}
 	return false
+}
+
+func (x *RetryJobRequest) GetAnswers() *Answers {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
 }
 
 type RetryJobResponse struct {
@@ -4403,8 +4411,10 @@ type Assignment struct {
 	MaxAttempts uint32   `protobuf:"varint,15,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"` // of the task's retry policy; 0 from nodes before 0.5
 	// The task follows the Go SDK's rules of cluster version 12 for sub-steps and functions. See
 	// docs/formats.md.
-	V12Rules      bool `protobuf:"varint,57,opt,name=v12_rules,json=v12Rules,proto3" json:"v12_rules,omitempty"`
-	Paired        bool `protobuf:"varint,59,opt,name=paired,proto3" json:"paired,omitempty"` // the task has a compensation
+	V12Rules bool `protobuf:"varint,57,opt,name=v12_rules,json=v12Rules,proto3" json:"v12_rules,omitempty"`
+	Paired   bool `protobuf:"varint,59,opt,name=paired,proto3" json:"paired,omitempty"` // the task has a compensation
+	// The steps of a function that do not have the key of undone: their own value, by the suffix of their key.
+	StepUndone    map[string]uint32 `protobuf:"bytes,61,rep,name=step_undone,json=stepUndone,proto3" json:"step_undone,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4640,6 +4650,13 @@ func (x *Assignment) GetPaired() bool {
 		return x.Paired
 	}
 	return false
+}
+
+func (x *Assignment) GetStepUndone() map[string]uint32 {
+	if x != nil {
+		return x.StepUndone
+	}
+	return nil
 }
 
 type Ack struct {
@@ -5868,12 +5885,13 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0fno_compensation\x18\x04 \x01(\bR\x0enoCompensation\"?\n" +
 	"\x11CancelJobResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"k\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\x9a\x01\n" +
 	"\x0fRetryJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x16\n" +
-	"\x06resend\x18\x04 \x01(\bR\x06resend\"\x8b\x01\n" +
+	"\x06resend\x18\x04 \x01(\bR\x06resend\x12-\n" +
+	"\aanswers\x18\x05 \x01(\v2\x13.fanfold.v1.AnswersR\aanswers\"\x8b\x01\n" +
 	"\x10RetryJobResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x1d\n" +
@@ -6037,7 +6055,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\rmarks_overlap\x18\x15 \x01(\bR\fmarksOverlap\x12\x1a\n" +
 	"\bjournals\x18\x16 \x01(\bR\bjournals\x12+\n" +
 	"\x11unstarted_reports\x18\x17 \x01(\bR\x10unstartedReports\x12\x1c\n" +
-	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\xb8\a\n" +
+	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\xc0\b\n" +
 	"\n" +
 	"Assignment\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
@@ -6072,10 +6090,15 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05items\x18Z \x03(\fR\x05items\x12!\n" +
 	"\fmax_attempts\x18\x0f \x01(\rR\vmaxAttempts\x12\x1b\n" +
 	"\tv12_rules\x189 \x01(\bR\bv12Rules\x12\x16\n" +
-	"\x06paired\x18; \x01(\bR\x06paired\x1a:\n" +
+	"\x06paired\x18; \x01(\bR\x06paired\x12G\n" +
+	"\vstep_undone\x18= \x03(\v2&.fanfold.v1.Assignment.StepUndoneEntryR\n" +
+	"stepUndone\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc9\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
+	"\x0fStepUndoneEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xc9\x01\n" +
 	"\x03Ack\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x1a\n" +
 	"\baccepted\x18\x02 \x01(\bR\baccepted\x12\x12\n" +
@@ -6323,7 +6346,7 @@ func file_v1_fanfold_proto_rawDescGZIP() []byte {
 	return file_v1_fanfold_proto_rawDescData
 }
 
-var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
 var file_v1_fanfold_proto_goTypes = []any{
 	(*SubmitJobsRequest)(nil),          // 0: fanfold.v1.SubmitJobsRequest
 	(*SubmitJobsResponse)(nil),         // 1: fanfold.v1.SubmitJobsResponse
@@ -6389,546 +6412,550 @@ var file_v1_fanfold_proto_goTypes = []any{
 	nil,                                // 61: fanfold.v1.JobStatus.AttributesEntry
 	nil,                                // 62: fanfold.v1.Hello.LabelsEntry
 	nil,                                // 63: fanfold.v1.Assignment.HeadersEntry
-	nil,                                // 64: fanfold.v1.Worker.LabelsEntry
-	(*Job)(nil),                        // 65: fanfold.v1.Job
-	(*ErrorInfo)(nil),                  // 66: fanfold.v1.ErrorInfo
-	(*TaskError)(nil),                  // 67: fanfold.v1.TaskError
-	(Consistency)(0),                   // 68: fanfold.v1.Consistency
-	(*UniqueStatus)(nil),               // 69: fanfold.v1.UniqueStatus
-	(*PauseStatus)(nil),                // 70: fanfold.v1.PauseStatus
-	(*Activity)(nil),                   // 71: fanfold.v1.Activity
-	(*Progress)(nil),                   // 72: fanfold.v1.Progress
-	(*Fence)(nil),                      // 73: fanfold.v1.Fence
-	(*ListShownResponse)(nil),          // 74: fanfold.v1.ListShownResponse
-	(*LogLine)(nil),                    // 75: fanfold.v1.LogLine
-	(*Value)(nil),                      // 76: fanfold.v1.Value
-	(*JournalStep)(nil),                // 77: fanfold.v1.JournalStep
-	(*JournalExcerpt)(nil),             // 78: fanfold.v1.JournalExcerpt
-	(*JournalCase)(nil),                // 79: fanfold.v1.JournalCase
-	(*JobOptions)(nil),                 // 80: fanfold.v1.JobOptions
-	(*RunningTask)(nil),                // 81: fanfold.v1.RunningTask
-	(*Queue)(nil),                      // 82: fanfold.v1.Queue
-	(*ListJobsRequest)(nil),            // 83: fanfold.v1.ListJobsRequest
-	(*CountJobsRequest)(nil),           // 84: fanfold.v1.CountJobsRequest
-	(*ListRetriesRequest)(nil),         // 85: fanfold.v1.ListRetriesRequest
-	(*GetHistoryRequest)(nil),          // 86: fanfold.v1.GetHistoryRequest
-	(*ListProblemsRequest)(nil),        // 87: fanfold.v1.ListProblemsRequest
-	(*RetryJobWithInputRequest)(nil),   // 88: fanfold.v1.RetryJobWithInputRequest
-	(*RetryNowRequest)(nil),            // 89: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 90: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 91: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 92: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 93: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 94: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 95: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 96: fanfold.v1.RollJobsRequest
-	(*AnnounceWorkflowsRequest)(nil),   // 97: fanfold.v1.AnnounceWorkflowsRequest
-	(*ListWorkflowsRequest)(nil),       // 98: fanfold.v1.ListWorkflowsRequest
-	(*GetWorkflowRequest)(nil),         // 99: fanfold.v1.GetWorkflowRequest
-	(*DescribeSignalRequest)(nil),      // 100: fanfold.v1.DescribeSignalRequest
-	(*DeleteWorkflowRequest)(nil),      // 101: fanfold.v1.DeleteWorkflowRequest
-	(*ListVersionsRequest)(nil),        // 102: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 103: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 104: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 105: fanfold.v1.CreateLinkRequest
-	(*ClusterStatusRequest)(nil),       // 106: fanfold.v1.ClusterStatusRequest
-	(*AddNodeRequest)(nil),             // 107: fanfold.v1.AddNodeRequest
-	(*RemoveNodeRequest)(nil),          // 108: fanfold.v1.RemoveNodeRequest
-	(*TransferLeadershipRequest)(nil),  // 109: fanfold.v1.TransferLeadershipRequest
-	(*FinishUpgradeRequest)(nil),       // 110: fanfold.v1.FinishUpgradeRequest
-	(*HashStateRequest)(nil),           // 111: fanfold.v1.HashStateRequest
-	(*NodeHashRequest)(nil),            // 112: fanfold.v1.NodeHashRequest
-	(*GetQueueRequest)(nil),            // 113: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 114: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 115: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 116: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 117: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 118: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 119: fanfold.v1.PurgeQueueRequest
-	(*DeleteQueueRequest)(nil),         // 120: fanfold.v1.DeleteQueueRequest
-	(*ListLimitsRequest)(nil),          // 121: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 122: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 123: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 124: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 125: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 126: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 127: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 128: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 129: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 130: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 131: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 132: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 133: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 134: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 135: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 136: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 137: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 138: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 139: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 140: fanfold.v1.ListRedrivesRequest
-	(*StartBulkRequest)(nil),           // 141: fanfold.v1.StartBulkRequest
-	(*PreviewBulkRequest)(nil),         // 142: fanfold.v1.PreviewBulkRequest
-	(*ListBulksRequest)(nil),           // 143: fanfold.v1.ListBulksRequest
-	(*DiscardJobRequest)(nil),          // 144: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 145: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 146: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 147: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 148: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 149: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 150: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 151: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 152: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 153: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 154: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 155: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 156: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 157: fanfold.v1.ReplayDeliveryRequest
-	(*RetryDeliveriesNowRequest)(nil),  // 158: fanfold.v1.RetryDeliveriesNowRequest
-	(*SaveTaskRequest)(nil),            // 159: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 160: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 161: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 162: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 163: fanfold.v1.ListSavedRequest
-	(*ListJournalRequest)(nil),         // 164: fanfold.v1.ListJournalRequest
-	(*ListLogsRequest)(nil),            // 165: fanfold.v1.ListLogsRequest
-	(*AppendStreamRequest)(nil),        // 166: fanfold.v1.AppendStreamRequest
-	(*ReadStreamRequest)(nil),          // 167: fanfold.v1.ReadStreamRequest
-	(*ExplainTaskRequest)(nil),         // 168: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 169: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 170: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 171: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 172: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 173: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 174: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 175: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 176: fanfold.v1.DeleteNamespaceRequest
-	(*PurgeRepliesRequest)(nil),        // 177: fanfold.v1.PurgeRepliesRequest
-	(*CountJobsResponse)(nil),          // 178: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 179: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 180: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 181: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 182: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 183: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 184: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 185: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 186: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 187: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 188: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 189: fanfold.v1.RollJobsResponse
-	(*AnnounceWorkflowsResponse)(nil),  // 190: fanfold.v1.AnnounceWorkflowsResponse
-	(*ListWorkflowsResponse)(nil),      // 191: fanfold.v1.ListWorkflowsResponse
-	(*GetWorkflowResponse)(nil),        // 192: fanfold.v1.GetWorkflowResponse
-	(*DescribeSignalResponse)(nil),     // 193: fanfold.v1.DescribeSignalResponse
-	(*DeleteWorkflowResponse)(nil),     // 194: fanfold.v1.DeleteWorkflowResponse
-	(*ListVersionsResponse)(nil),       // 195: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 196: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 197: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 198: fanfold.v1.CreateLinkResponse
-	(*ClusterStatusResponse)(nil),      // 199: fanfold.v1.ClusterStatusResponse
-	(*AddNodeResponse)(nil),            // 200: fanfold.v1.AddNodeResponse
-	(*RemoveNodeResponse)(nil),         // 201: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipResponse)(nil), // 202: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeResponse)(nil),      // 203: fanfold.v1.FinishUpgradeResponse
-	(*HashStateResponse)(nil),          // 204: fanfold.v1.HashStateResponse
-	(*NodeHashResponse)(nil),           // 205: fanfold.v1.NodeHashResponse
-	(*GetQueueResponse)(nil),           // 206: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 207: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 208: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 209: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 210: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 211: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 212: fanfold.v1.PurgeQueueResponse
-	(*DeleteQueueResponse)(nil),        // 213: fanfold.v1.DeleteQueueResponse
-	(*ListLimitsResponse)(nil),         // 214: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 215: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 216: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 217: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 218: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 219: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 220: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 221: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 222: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 223: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 224: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 225: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 226: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 227: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 228: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 229: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 230: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 231: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 232: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 233: fanfold.v1.ListRedrivesResponse
-	(*StartBulkResponse)(nil),          // 234: fanfold.v1.StartBulkResponse
-	(*PreviewBulkResponse)(nil),        // 235: fanfold.v1.PreviewBulkResponse
-	(*ListBulksResponse)(nil),          // 236: fanfold.v1.ListBulksResponse
-	(*DiscardJobResponse)(nil),         // 237: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 238: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 239: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 240: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 241: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 242: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 243: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 244: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 245: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 246: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 247: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 248: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 249: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 250: fanfold.v1.ReplayDeliveryResponse
-	(*RetryDeliveriesNowResponse)(nil), // 251: fanfold.v1.RetryDeliveriesNowResponse
-	(*SaveTaskResponse)(nil),           // 252: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 253: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 254: fanfold.v1.KnownJobsResponse
-	(*ListSavedResponse)(nil),          // 255: fanfold.v1.ListSavedResponse
-	(*ListJournalResponse)(nil),        // 256: fanfold.v1.ListJournalResponse
-	(*ListLogsResponse)(nil),           // 257: fanfold.v1.ListLogsResponse
-	(*AppendStreamResponse)(nil),       // 258: fanfold.v1.AppendStreamResponse
-	(*ReadStreamResponse)(nil),         // 259: fanfold.v1.ReadStreamResponse
-	(*ExplainTaskResponse)(nil),        // 260: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 261: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 262: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 263: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 264: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 265: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 266: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 267: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 268: fanfold.v1.DeleteNamespaceResponse
-	(*PurgeRepliesResponse)(nil),       // 269: fanfold.v1.PurgeRepliesResponse
+	nil,                                // 64: fanfold.v1.Assignment.StepUndoneEntry
+	nil,                                // 65: fanfold.v1.Worker.LabelsEntry
+	(*Job)(nil),                        // 66: fanfold.v1.Job
+	(*ErrorInfo)(nil),                  // 67: fanfold.v1.ErrorInfo
+	(*TaskError)(nil),                  // 68: fanfold.v1.TaskError
+	(Consistency)(0),                   // 69: fanfold.v1.Consistency
+	(*UniqueStatus)(nil),               // 70: fanfold.v1.UniqueStatus
+	(*PauseStatus)(nil),                // 71: fanfold.v1.PauseStatus
+	(*Activity)(nil),                   // 72: fanfold.v1.Activity
+	(*Progress)(nil),                   // 73: fanfold.v1.Progress
+	(*Fence)(nil),                      // 74: fanfold.v1.Fence
+	(*ListShownResponse)(nil),          // 75: fanfold.v1.ListShownResponse
+	(*Answers)(nil),                    // 76: fanfold.v1.Answers
+	(*LogLine)(nil),                    // 77: fanfold.v1.LogLine
+	(*Value)(nil),                      // 78: fanfold.v1.Value
+	(*JournalStep)(nil),                // 79: fanfold.v1.JournalStep
+	(*JournalExcerpt)(nil),             // 80: fanfold.v1.JournalExcerpt
+	(*JournalCase)(nil),                // 81: fanfold.v1.JournalCase
+	(*JobOptions)(nil),                 // 82: fanfold.v1.JobOptions
+	(*RunningTask)(nil),                // 83: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 84: fanfold.v1.Queue
+	(*ListJobsRequest)(nil),            // 85: fanfold.v1.ListJobsRequest
+	(*CountJobsRequest)(nil),           // 86: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 87: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 88: fanfold.v1.GetHistoryRequest
+	(*ListProblemsRequest)(nil),        // 89: fanfold.v1.ListProblemsRequest
+	(*RetryJobWithInputRequest)(nil),   // 90: fanfold.v1.RetryJobWithInputRequest
+	(*RetryNowRequest)(nil),            // 91: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 92: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 93: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 94: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 95: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 96: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 97: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 98: fanfold.v1.RollJobsRequest
+	(*AnnounceWorkflowsRequest)(nil),   // 99: fanfold.v1.AnnounceWorkflowsRequest
+	(*ListWorkflowsRequest)(nil),       // 100: fanfold.v1.ListWorkflowsRequest
+	(*GetWorkflowRequest)(nil),         // 101: fanfold.v1.GetWorkflowRequest
+	(*DescribeSignalRequest)(nil),      // 102: fanfold.v1.DescribeSignalRequest
+	(*DeleteWorkflowRequest)(nil),      // 103: fanfold.v1.DeleteWorkflowRequest
+	(*ListVersionsRequest)(nil),        // 104: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 105: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 106: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 107: fanfold.v1.CreateLinkRequest
+	(*ClusterStatusRequest)(nil),       // 108: fanfold.v1.ClusterStatusRequest
+	(*AddNodeRequest)(nil),             // 109: fanfold.v1.AddNodeRequest
+	(*RemoveNodeRequest)(nil),          // 110: fanfold.v1.RemoveNodeRequest
+	(*TransferLeadershipRequest)(nil),  // 111: fanfold.v1.TransferLeadershipRequest
+	(*FinishUpgradeRequest)(nil),       // 112: fanfold.v1.FinishUpgradeRequest
+	(*HashStateRequest)(nil),           // 113: fanfold.v1.HashStateRequest
+	(*NodeHashRequest)(nil),            // 114: fanfold.v1.NodeHashRequest
+	(*GetQueueRequest)(nil),            // 115: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 116: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 117: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 118: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 119: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 120: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 121: fanfold.v1.PurgeQueueRequest
+	(*DeleteQueueRequest)(nil),         // 122: fanfold.v1.DeleteQueueRequest
+	(*ListLimitsRequest)(nil),          // 123: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 124: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 125: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 126: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 127: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 128: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 129: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 130: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 131: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 132: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 133: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 134: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 135: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 136: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 137: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 138: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 139: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 140: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 141: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 142: fanfold.v1.ListRedrivesRequest
+	(*StartBulkRequest)(nil),           // 143: fanfold.v1.StartBulkRequest
+	(*PreviewBulkRequest)(nil),         // 144: fanfold.v1.PreviewBulkRequest
+	(*ListBulksRequest)(nil),           // 145: fanfold.v1.ListBulksRequest
+	(*DiscardJobRequest)(nil),          // 146: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 147: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 148: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 149: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 150: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 151: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 152: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 153: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 154: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 155: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 156: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 157: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 158: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 159: fanfold.v1.ReplayDeliveryRequest
+	(*RetryDeliveriesNowRequest)(nil),  // 160: fanfold.v1.RetryDeliveriesNowRequest
+	(*SaveTaskRequest)(nil),            // 161: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 162: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 163: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 164: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 165: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 166: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 167: fanfold.v1.ListLogsRequest
+	(*AppendStreamRequest)(nil),        // 168: fanfold.v1.AppendStreamRequest
+	(*ReadStreamRequest)(nil),          // 169: fanfold.v1.ReadStreamRequest
+	(*ExplainTaskRequest)(nil),         // 170: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 171: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 172: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 173: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 174: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 175: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 176: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 177: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 178: fanfold.v1.DeleteNamespaceRequest
+	(*PurgeRepliesRequest)(nil),        // 179: fanfold.v1.PurgeRepliesRequest
+	(*CountJobsResponse)(nil),          // 180: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 181: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 182: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 183: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 184: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 185: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 186: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 187: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 188: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 189: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 190: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 191: fanfold.v1.RollJobsResponse
+	(*AnnounceWorkflowsResponse)(nil),  // 192: fanfold.v1.AnnounceWorkflowsResponse
+	(*ListWorkflowsResponse)(nil),      // 193: fanfold.v1.ListWorkflowsResponse
+	(*GetWorkflowResponse)(nil),        // 194: fanfold.v1.GetWorkflowResponse
+	(*DescribeSignalResponse)(nil),     // 195: fanfold.v1.DescribeSignalResponse
+	(*DeleteWorkflowResponse)(nil),     // 196: fanfold.v1.DeleteWorkflowResponse
+	(*ListVersionsResponse)(nil),       // 197: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 198: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 199: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 200: fanfold.v1.CreateLinkResponse
+	(*ClusterStatusResponse)(nil),      // 201: fanfold.v1.ClusterStatusResponse
+	(*AddNodeResponse)(nil),            // 202: fanfold.v1.AddNodeResponse
+	(*RemoveNodeResponse)(nil),         // 203: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipResponse)(nil), // 204: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeResponse)(nil),      // 205: fanfold.v1.FinishUpgradeResponse
+	(*HashStateResponse)(nil),          // 206: fanfold.v1.HashStateResponse
+	(*NodeHashResponse)(nil),           // 207: fanfold.v1.NodeHashResponse
+	(*GetQueueResponse)(nil),           // 208: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 209: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 210: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 211: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 212: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 213: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 214: fanfold.v1.PurgeQueueResponse
+	(*DeleteQueueResponse)(nil),        // 215: fanfold.v1.DeleteQueueResponse
+	(*ListLimitsResponse)(nil),         // 216: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 217: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 218: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 219: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 220: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 221: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 222: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 223: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 224: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 225: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 226: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 227: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 228: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 229: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 230: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 231: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 232: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 233: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 234: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 235: fanfold.v1.ListRedrivesResponse
+	(*StartBulkResponse)(nil),          // 236: fanfold.v1.StartBulkResponse
+	(*PreviewBulkResponse)(nil),        // 237: fanfold.v1.PreviewBulkResponse
+	(*ListBulksResponse)(nil),          // 238: fanfold.v1.ListBulksResponse
+	(*DiscardJobResponse)(nil),         // 239: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 240: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 241: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 242: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 243: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 244: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 245: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 246: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 247: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 248: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 249: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 250: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 251: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 252: fanfold.v1.ReplayDeliveryResponse
+	(*RetryDeliveriesNowResponse)(nil), // 253: fanfold.v1.RetryDeliveriesNowResponse
+	(*SaveTaskResponse)(nil),           // 254: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 255: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 256: fanfold.v1.KnownJobsResponse
+	(*ListSavedResponse)(nil),          // 257: fanfold.v1.ListSavedResponse
+	(*ListJournalResponse)(nil),        // 258: fanfold.v1.ListJournalResponse
+	(*ListLogsResponse)(nil),           // 259: fanfold.v1.ListLogsResponse
+	(*AppendStreamResponse)(nil),       // 260: fanfold.v1.AppendStreamResponse
+	(*ReadStreamResponse)(nil),         // 261: fanfold.v1.ReadStreamResponse
+	(*ExplainTaskResponse)(nil),        // 262: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 263: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 264: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 265: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 266: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 267: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 268: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 269: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 270: fanfold.v1.DeleteNamespaceResponse
+	(*PurgeRepliesResponse)(nil),       // 271: fanfold.v1.PurgeRepliesResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
-	65,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
+	66,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
 	2,   // 1: fanfold.v1.SubmitJobsResponse.results:type_name -> fanfold.v1.SubmitResult
-	66,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
+	67,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
 	6,   // 3: fanfold.v1.AwaitJobsResponse.results:type_name -> fanfold.v1.JobResult
-	67,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
+	68,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
 	14,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
-	66,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
-	67,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
-	67,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
-	68,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
+	67,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
+	68,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
+	68,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
+	69,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
 	12,  // 10: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
 	6,   // 11: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
-	69,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
-	67,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
+	70,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
+	68,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
 	15,  // 14: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
 	60,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
 	14,  // 16: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
-	70,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
+	71,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
 	61,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
-	71,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
+	72,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
 	13,  // 20: fanfold.v1.JobStatus.not_compensated:type_name -> fanfold.v1.UncompensatedTask
-	67,  // 21: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	72,  // 22: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	73,  // 23: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	68,  // 21: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
+	73,  // 22: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	74,  // 23: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
 	12,  // 24: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	68,  // 25: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	69,  // 25: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
 	21,  // 26: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
-	67,  // 27: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	72,  // 28: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	73,  // 29: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	68,  // 27: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
+	73,  // 28: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	74,  // 29: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
 	12,  // 30: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
-	74,  // 31: fanfold.v1.WatchJobResponse.view:type_name -> fanfold.v1.ListShownResponse
-	36,  // 32: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
-	54,  // 33: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
-	68,  // 34: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
-	41,  // 35: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
-	45,  // 36: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	72,  // 37: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
-	43,  // 38: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
-	40,  // 39: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
-	52,  // 40: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
-	43,  // 41: fanfold.v1.WorkRequest.slots:type_name -> fanfold.v1.QueueSlots
-	41,  // 42: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	73,  // 43: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
-	37,  // 44: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	73,  // 45: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	73,  // 46: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
-	73,  // 47: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
-	36,  // 48: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	75,  // 49: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	73,  // 50: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
-	43,  // 51: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
-	44,  // 52: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	62,  // 53: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	42,  // 54: fanfold.v1.Hello.appends:type_name -> fanfold.v1.AppendCount
-	73,  // 55: fanfold.v1.AppendCount.fence:type_name -> fanfold.v1.Fence
-	36,  // 56: fanfold.v1.AppendCount.task:type_name -> fanfold.v1.Task
-	73,  // 57: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
-	36,  // 58: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	76,  // 59: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
-	46,  // 60: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
-	7,   // 61: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
-	77,  // 62: fanfold.v1.Report.begun:type_name -> fanfold.v1.JournalStep
-	67,  // 63: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
-	53,  // 64: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
-	48,  // 65: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
-	49,  // 66: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
-	50,  // 67: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
-	51,  // 68: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	73,  // 69: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	73,  // 70: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
-	36,  // 71: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	63,  // 72: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
-	6,   // 73: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
-	78,  // 74: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
-	73,  // 75: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	73,  // 76: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	73,  // 77: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
-	36,  // 78: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
-	53,  // 79: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
-	7,   // 80: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
-	76,  // 81: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
-	79,  // 82: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
-	76,  // 83: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
-	67,  // 84: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
-	80,  // 85: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
-	79,  // 86: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
-	68,  // 87: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
-	57,  // 88: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
-	43,  // 89: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
-	43,  // 90: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
-	44,  // 91: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	64,  // 92: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
-	43,  // 93: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	81,  // 94: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	68,  // 95: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	82,  // 96: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	0,   // 97: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 98: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 99: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	10,  // 100: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	16,  // 101: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
-	83,  // 102: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	84,  // 103: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	85,  // 104: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	86,  // 105: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	87,  // 106: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
-	19,  // 107: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	22,  // 108: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	24,  // 109: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	26,  // 110: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	88,  // 111: fanfold.v1.Fanfold.RetryJobWithInput:input_type -> fanfold.v1.RetryJobWithInputRequest
-	89,  // 112: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	28,  // 113: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	90,  // 114: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	91,  // 115: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	92,  // 116: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	93,  // 117: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	94,  // 118: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	95,  // 119: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	96,  // 120: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	97,  // 121: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
-	98,  // 122: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
-	99,  // 123: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
-	100, // 124: fanfold.v1.Fanfold.DescribeSignal:input_type -> fanfold.v1.DescribeSignalRequest
-	101, // 125: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
-	102, // 126: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	103, // 127: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	104, // 128: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	8,   // 129: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	105, // 130: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	30,  // 131: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	32,  // 132: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	34,  // 133: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	37,  // 134: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	38,  // 135: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	39,  // 136: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 137: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	55,  // 138: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	58,  // 139: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	106, // 140: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	107, // 141: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	108, // 142: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	109, // 143: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	110, // 144: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	111, // 145: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	112, // 146: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	113, // 147: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	114, // 148: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	115, // 149: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	116, // 150: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	117, // 151: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	118, // 152: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	119, // 153: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	120, // 154: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
-	121, // 155: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	122, // 156: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	123, // 157: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	124, // 158: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	125, // 159: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	126, // 160: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	127, // 161: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	128, // 162: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	129, // 163: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	130, // 164: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	131, // 165: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	132, // 166: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	133, // 167: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	134, // 168: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	135, // 169: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	136, // 170: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	137, // 171: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	138, // 172: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	139, // 173: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	140, // 174: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	141, // 175: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
-	142, // 176: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
-	143, // 177: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
-	144, // 178: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	145, // 179: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	146, // 180: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	147, // 181: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	148, // 182: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	149, // 183: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	150, // 184: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	151, // 185: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	152, // 186: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	153, // 187: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	154, // 188: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	155, // 189: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	156, // 190: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	157, // 191: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	158, // 192: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
-	159, // 193: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	160, // 194: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	161, // 195: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	162, // 196: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	163, // 197: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	164, // 198: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	165, // 199: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	166, // 200: fanfold.v1.Fanfold.AppendStream:input_type -> fanfold.v1.AppendStreamRequest
-	167, // 201: fanfold.v1.Fanfold.ReadStream:input_type -> fanfold.v1.ReadStreamRequest
-	168, // 202: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	169, // 203: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	170, // 204: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	171, // 205: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	172, // 206: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	173, // 207: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	174, // 208: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	175, // 209: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	176, // 210: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	177, // 211: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
-	1,   // 212: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 213: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 214: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	11,  // 215: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	17,  // 216: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
-	18,  // 217: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	178, // 218: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	179, // 219: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	180, // 220: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	181, // 221: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	20,  // 222: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	23,  // 223: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	25,  // 224: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	27,  // 225: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	27,  // 226: fanfold.v1.Fanfold.RetryJobWithInput:output_type -> fanfold.v1.RetryJobResponse
-	182, // 227: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	29,  // 228: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	183, // 229: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	184, // 230: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	185, // 231: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	186, // 232: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	187, // 233: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	188, // 234: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	189, // 235: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	190, // 236: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
-	191, // 237: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
-	192, // 238: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
-	193, // 239: fanfold.v1.Fanfold.DescribeSignal:output_type -> fanfold.v1.DescribeSignalResponse
-	194, // 240: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
-	195, // 241: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	196, // 242: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	197, // 243: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	9,   // 244: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	198, // 245: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	31,  // 246: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	33,  // 247: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	35,  // 248: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	47,  // 249: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	47,  // 250: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	47,  // 251: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 252: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	56,  // 253: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	59,  // 254: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	199, // 255: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	200, // 256: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	201, // 257: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	202, // 258: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	203, // 259: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	204, // 260: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	205, // 261: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	206, // 262: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	207, // 263: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	208, // 264: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	209, // 265: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	210, // 266: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	211, // 267: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	212, // 268: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	213, // 269: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
-	214, // 270: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	215, // 271: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	216, // 272: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	217, // 273: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	218, // 274: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	219, // 275: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	220, // 276: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	221, // 277: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	222, // 278: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	223, // 279: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	224, // 280: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	225, // 281: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	226, // 282: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	227, // 283: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	228, // 284: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	229, // 285: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	230, // 286: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	231, // 287: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	232, // 288: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	233, // 289: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	234, // 290: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
-	235, // 291: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
-	236, // 292: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
-	237, // 293: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	238, // 294: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	239, // 295: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	240, // 296: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	241, // 297: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	242, // 298: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	243, // 299: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	244, // 300: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	245, // 301: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	246, // 302: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	247, // 303: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	248, // 304: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	249, // 305: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	250, // 306: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	251, // 307: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
-	252, // 308: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	253, // 309: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	254, // 310: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	74,  // 311: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	255, // 312: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	256, // 313: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	257, // 314: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	258, // 315: fanfold.v1.Fanfold.AppendStream:output_type -> fanfold.v1.AppendStreamResponse
-	259, // 316: fanfold.v1.Fanfold.ReadStream:output_type -> fanfold.v1.ReadStreamResponse
-	260, // 317: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	261, // 318: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	262, // 319: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	263, // 320: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	264, // 321: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	265, // 322: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	266, // 323: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	267, // 324: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	268, // 325: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	269, // 326: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
-	212, // [212:327] is the sub-list for method output_type
-	97,  // [97:212] is the sub-list for method input_type
-	97,  // [97:97] is the sub-list for extension type_name
-	97,  // [97:97] is the sub-list for extension extendee
-	0,   // [0:97] is the sub-list for field type_name
+	75,  // 31: fanfold.v1.WatchJobResponse.view:type_name -> fanfold.v1.ListShownResponse
+	76,  // 32: fanfold.v1.RetryJobRequest.answers:type_name -> fanfold.v1.Answers
+	36,  // 33: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
+	54,  // 34: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
+	69,  // 35: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	41,  // 36: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
+	45,  // 37: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
+	73,  // 38: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	43,  // 39: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
+	40,  // 40: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
+	52,  // 41: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
+	43,  // 42: fanfold.v1.WorkRequest.slots:type_name -> fanfold.v1.QueueSlots
+	41,  // 43: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
+	74,  // 44: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	37,  // 45: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
+	74,  // 46: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	74,  // 47: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
+	74,  // 48: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	36,  // 49: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
+	77,  // 50: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	74,  // 51: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	43,  // 52: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
+	44,  // 53: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
+	62,  // 54: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	42,  // 55: fanfold.v1.Hello.appends:type_name -> fanfold.v1.AppendCount
+	74,  // 56: fanfold.v1.AppendCount.fence:type_name -> fanfold.v1.Fence
+	36,  // 57: fanfold.v1.AppendCount.task:type_name -> fanfold.v1.Task
+	74,  // 58: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	36,  // 59: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
+	78,  // 60: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	46,  // 61: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
+	7,   // 62: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
+	79,  // 63: fanfold.v1.Report.begun:type_name -> fanfold.v1.JournalStep
+	68,  // 64: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
+	53,  // 65: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
+	48,  // 66: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
+	49,  // 67: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
+	50,  // 68: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
+	51,  // 69: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
+	74,  // 70: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	74,  // 71: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	36,  // 72: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
+	63,  // 73: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	6,   // 74: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
+	80,  // 75: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
+	64,  // 76: fanfold.v1.Assignment.step_undone:type_name -> fanfold.v1.Assignment.StepUndoneEntry
+	74,  // 77: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	74,  // 78: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	74,  // 79: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
+	36,  // 80: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
+	53,  // 81: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
+	7,   // 82: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
+	78,  // 83: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
+	81,  // 84: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
+	78,  // 85: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
+	68,  // 86: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
+	82,  // 87: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
+	81,  // 88: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
+	69,  // 89: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	57,  // 90: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
+	43,  // 91: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
+	43,  // 92: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
+	44,  // 93: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
+	65,  // 94: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	43,  // 95: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
+	83,  // 96: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	69,  // 97: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	84,  // 98: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	0,   // 99: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 100: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 101: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	10,  // 102: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	16,  // 103: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
+	85,  // 104: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	86,  // 105: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	87,  // 106: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	88,  // 107: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	89,  // 108: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
+	19,  // 109: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	22,  // 110: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	24,  // 111: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	26,  // 112: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	90,  // 113: fanfold.v1.Fanfold.RetryJobWithInput:input_type -> fanfold.v1.RetryJobWithInputRequest
+	91,  // 114: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	28,  // 115: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	92,  // 116: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	93,  // 117: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	94,  // 118: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	95,  // 119: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	96,  // 120: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	97,  // 121: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	98,  // 122: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	99,  // 123: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
+	100, // 124: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
+	101, // 125: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
+	102, // 126: fanfold.v1.Fanfold.DescribeSignal:input_type -> fanfold.v1.DescribeSignalRequest
+	103, // 127: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
+	104, // 128: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	105, // 129: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	106, // 130: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	8,   // 131: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	107, // 132: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	30,  // 133: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	32,  // 134: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	34,  // 135: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	37,  // 136: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	38,  // 137: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	39,  // 138: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 139: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	55,  // 140: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	58,  // 141: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	108, // 142: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	109, // 143: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	110, // 144: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	111, // 145: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	112, // 146: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	113, // 147: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	114, // 148: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	115, // 149: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	116, // 150: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	117, // 151: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	118, // 152: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	119, // 153: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	120, // 154: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	121, // 155: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	122, // 156: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
+	123, // 157: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	124, // 158: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	125, // 159: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	126, // 160: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	127, // 161: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	128, // 162: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	129, // 163: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	130, // 164: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	131, // 165: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	132, // 166: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	133, // 167: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	134, // 168: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	135, // 169: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	136, // 170: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	137, // 171: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	138, // 172: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	139, // 173: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	140, // 174: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	141, // 175: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	142, // 176: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	143, // 177: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
+	144, // 178: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
+	145, // 179: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
+	146, // 180: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	147, // 181: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	148, // 182: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	149, // 183: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	150, // 184: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	151, // 185: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	152, // 186: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	153, // 187: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	154, // 188: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	155, // 189: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	156, // 190: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	157, // 191: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	158, // 192: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	159, // 193: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	160, // 194: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
+	161, // 195: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	162, // 196: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	163, // 197: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	164, // 198: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	165, // 199: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	166, // 200: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	167, // 201: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	168, // 202: fanfold.v1.Fanfold.AppendStream:input_type -> fanfold.v1.AppendStreamRequest
+	169, // 203: fanfold.v1.Fanfold.ReadStream:input_type -> fanfold.v1.ReadStreamRequest
+	170, // 204: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	171, // 205: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	172, // 206: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	173, // 207: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	174, // 208: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	175, // 209: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	176, // 210: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	177, // 211: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	178, // 212: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	179, // 213: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
+	1,   // 214: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 215: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 216: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 217: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	17,  // 218: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
+	18,  // 219: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	180, // 220: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	181, // 221: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	182, // 222: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	183, // 223: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	20,  // 224: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	23,  // 225: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	25,  // 226: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	27,  // 227: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	27,  // 228: fanfold.v1.Fanfold.RetryJobWithInput:output_type -> fanfold.v1.RetryJobResponse
+	184, // 229: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	29,  // 230: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	185, // 231: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	186, // 232: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	187, // 233: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	188, // 234: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	189, // 235: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	190, // 236: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	191, // 237: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	192, // 238: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
+	193, // 239: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
+	194, // 240: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
+	195, // 241: fanfold.v1.Fanfold.DescribeSignal:output_type -> fanfold.v1.DescribeSignalResponse
+	196, // 242: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
+	197, // 243: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	198, // 244: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	199, // 245: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 246: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	200, // 247: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	31,  // 248: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	33,  // 249: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	35,  // 250: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	47,  // 251: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	47,  // 252: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	47,  // 253: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 254: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	56,  // 255: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	59,  // 256: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	201, // 257: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	202, // 258: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	203, // 259: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	204, // 260: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	205, // 261: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	206, // 262: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	207, // 263: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	208, // 264: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	209, // 265: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	210, // 266: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	211, // 267: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	212, // 268: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	213, // 269: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	214, // 270: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	215, // 271: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
+	216, // 272: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	217, // 273: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	218, // 274: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	219, // 275: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	220, // 276: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	221, // 277: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	222, // 278: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	223, // 279: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	224, // 280: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	225, // 281: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	226, // 282: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	227, // 283: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	228, // 284: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	229, // 285: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	230, // 286: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	231, // 287: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	232, // 288: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	233, // 289: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	234, // 290: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	235, // 291: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	236, // 292: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
+	237, // 293: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
+	238, // 294: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
+	239, // 295: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	240, // 296: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	241, // 297: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	242, // 298: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	243, // 299: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	244, // 300: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	245, // 301: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	246, // 302: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	247, // 303: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	248, // 304: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	249, // 305: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	250, // 306: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	251, // 307: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	252, // 308: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	253, // 309: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
+	254, // 310: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	255, // 311: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	256, // 312: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	75,  // 313: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	257, // 314: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	258, // 315: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	259, // 316: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	260, // 317: fanfold.v1.Fanfold.AppendStream:output_type -> fanfold.v1.AppendStreamResponse
+	261, // 318: fanfold.v1.Fanfold.ReadStream:output_type -> fanfold.v1.ReadStreamResponse
+	262, // 319: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	263, // 320: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	264, // 321: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	265, // 322: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	266, // 323: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	267, // 324: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	268, // 325: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	269, // 326: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	270, // 327: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	271, // 328: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
+	214, // [214:329] is the sub-list for method output_type
+	99,  // [99:214] is the sub-list for method input_type
+	99,  // [99:99] is the sub-list for extension type_name
+	99,  // [99:99] is the sub-list for extension extendee
+	0,   // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -6976,7 +7003,7 @@ func file_v1_fanfold_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_fanfold_proto_rawDesc), len(file_v1_fanfold_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   65,
+			NumMessages:   66,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

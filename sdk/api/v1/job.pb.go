@@ -809,6 +809,69 @@ func (x *ErrorMessage) GetCount() uint64 {
 	return 0
 }
 
+// Answers permits an action that could repeat or skip an effect. Steps are named as in the error that
+// asks for them, with at most 64 KiB in all. In same_key and repeat, a name covers the steps of its
+// child job, and "*" stands for all.
+type Answers struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NoEffect      []string               `protobuf:"bytes,1,rep,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"` // nothing has happened under its idempotency key
+	SameKey       []string               `protobuf:"bytes,2,rep,name=same_key,json=sameKey,proto3" json:"same_key,omitempty"`    // it runs again under that key; a call resumes its old job
+	Repeat        []string               `protobuf:"bytes,3,rep,name=repeat,proto3" json:"repeat,omitempty"`                     // it does its work again
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Answers) Reset() {
+	*x = Answers{}
+	mi := &file_v1_job_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Answers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Answers) ProtoMessage() {}
+
+func (x *Answers) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_job_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Answers.ProtoReflect.Descriptor instead.
+func (*Answers) Descriptor() ([]byte, []int) {
+	return file_v1_job_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Answers) GetNoEffect() []string {
+	if x != nil {
+		return x.NoEffect
+	}
+	return nil
+}
+
+func (x *Answers) GetSameKey() []string {
+	if x != nil {
+		return x.SameKey
+	}
+	return nil
+}
+
+func (x *Answers) GetRepeat() []string {
+	if x != nil {
+		return x.Repeat
+	}
+	return nil
+}
+
 var File_v1_job_proto protoreflect.FileDescriptor
 
 const file_v1_job_proto_rawDesc = "" +
@@ -886,7 +949,11 @@ const file_v1_job_proto_rawDesc = "" +
 	"\x05chain\x18\b \x01(\fR\x05chain\"8\n" +
 	"\fErrorMessage\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x04R\x05count*_\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\"Y\n" +
+	"\aAnswers\x12\x1b\n" +
+	"\tno_effect\x18\x01 \x03(\tR\bnoEffect\x12\x19\n" +
+	"\bsame_key\x18\x02 \x03(\tR\asameKey\x12\x16\n" +
+	"\x06repeat\x18\x03 \x03(\tR\x06repeat*_\n" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n" +
@@ -905,7 +972,7 @@ func file_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_v1_job_proto_goTypes = []any{
 	(Consistency)(0),     // 0: fanfold.v1.Consistency
 	(*ErrorInfo)(nil),    // 1: fanfold.v1.ErrorInfo
@@ -916,18 +983,19 @@ var file_v1_job_proto_goTypes = []any{
 	(*JobOptions)(nil),   // 6: fanfold.v1.JobOptions
 	(*TaskError)(nil),    // 7: fanfold.v1.TaskError
 	(*ErrorMessage)(nil), // 8: fanfold.v1.ErrorMessage
-	nil,                  // 9: fanfold.v1.JobOptions.HeadersEntry
-	nil,                  // 10: fanfold.v1.JobOptions.AttributesEntry
-	(*Unique)(nil),       // 11: fanfold.v1.Unique
+	(*Answers)(nil),      // 9: fanfold.v1.Answers
+	nil,                  // 10: fanfold.v1.JobOptions.HeadersEntry
+	nil,                  // 11: fanfold.v1.JobOptions.AttributesEntry
+	(*Unique)(nil),       // 12: fanfold.v1.Unique
 }
 var file_v1_job_proto_depIdxs = []int32{
 	3,  // 0: fanfold.v1.Value.blob:type_name -> fanfold.v1.Blob
 	2,  // 1: fanfold.v1.Job.input:type_name -> fanfold.v1.Value
 	6,  // 2: fanfold.v1.Job.options:type_name -> fanfold.v1.JobOptions
 	5,  // 3: fanfold.v1.Job.signal:type_name -> fanfold.v1.JobSignal
-	11, // 4: fanfold.v1.JobOptions.unique:type_name -> fanfold.v1.Unique
-	9,  // 5: fanfold.v1.JobOptions.headers:type_name -> fanfold.v1.JobOptions.HeadersEntry
-	10, // 6: fanfold.v1.JobOptions.attributes:type_name -> fanfold.v1.JobOptions.AttributesEntry
+	12, // 4: fanfold.v1.JobOptions.unique:type_name -> fanfold.v1.Unique
+	10, // 5: fanfold.v1.JobOptions.headers:type_name -> fanfold.v1.JobOptions.HeadersEntry
+	11, // 6: fanfold.v1.JobOptions.attributes:type_name -> fanfold.v1.JobOptions.AttributesEntry
 	7,  // [7:7] is the sub-list for method output_type
 	7,  // [7:7] is the sub-list for method input_type
 	7,  // [7:7] is the sub-list for extension type_name
@@ -947,7 +1015,7 @@ func file_v1_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_job_proto_rawDesc), len(file_v1_job_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

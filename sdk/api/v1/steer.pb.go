@@ -451,6 +451,7 @@ type ChangeInputRequest struct {
 	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Step          string                 `protobuf:"bytes,3,opt,name=step,proto3" json:"step,omitempty"` // a step with one waiting task; "": the whole job
 	Input         *Value                 `protobuf:"bytes,4,opt,name=input,proto3" json:"input,omitempty"`
+	Answers       *Answers               `protobuf:"bytes,5,opt,name=answers,proto3" json:"answers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -513,11 +514,17 @@ func (x *ChangeInputRequest) GetInput() *Value {
 	return nil
 }
 
+func (x *ChangeInputRequest) GetAnswers() *Answers {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
 type ChangeInputResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	Note          string                 `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"` // a warning, such as that a step may have had its effect with the old input
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -566,13 +573,6 @@ func (x *ChangeInputResponse) GetIndex() uint64 {
 	return 0
 }
 
-func (x *ChangeInputResponse) GetNote() string {
-	if x != nil {
-		return x.Note
-	}
-	return ""
-}
-
 type RetryJobWithInputRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -583,6 +583,7 @@ type RetryJobWithInputRequest struct {
 	// Steps that have had no effect, although the cluster cannot tell. They are named as in the
 	// error that asks for them. At most 1,000. From cluster version 11.
 	NoEffect      []string `protobuf:"bytes,5,rep,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"`
+	Answers       *Answers `protobuf:"bytes,6,opt,name=answers,proto3" json:"answers,omitempty"` // its no_effect adds to the field above
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -652,6 +653,13 @@ func (x *RetryJobWithInputRequest) GetNoEffect() []string {
 	return nil
 }
 
+func (x *RetryJobWithInputRequest) GetAnswers() *Answers {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
 type ForkJobRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // the original job
@@ -665,7 +673,9 @@ type ForkJobRequest struct {
 	NewId string `protobuf:"bytes,6,opt,name=new_id,json=newId,proto3" json:"new_id,omitempty"`
 	// Marks the original as replaced: it leaves the dead-letter queue, and never runs again.
 	// It must have failed or been canceled, and so must an earlier replacement. From cluster version 10.
-	Replace       bool `protobuf:"varint,7,opt,name=replace,proto3" json:"replace,omitempty"`
+	Replace       bool     `protobuf:"varint,7,opt,name=replace,proto3" json:"replace,omitempty"`
+	Answers       *Answers `protobuf:"bytes,8,opt,name=answers,proto3" json:"answers,omitempty"`
+	Force         bool     `protobuf:"varint,70,opt,name=force,proto3" json:"force,omitempty"` // replace an attached child job, or fork a job that was replaced before
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -749,6 +759,20 @@ func (x *ForkJobRequest) GetReplace() bool {
 	return false
 }
 
+func (x *ForkJobRequest) GetAnswers() *Answers {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
+func (x *ForkJobRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
 type ForkJobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -810,6 +834,7 @@ type PreviewRerunRequest struct {
 	RetryInput    *Value                 `protobuf:"bytes,5,opt,name=retry_input,json=retryInput,proto3" json:"retry_input,omitempty"`            // as RetryJobWithInputRequest.input
 	RetryStep     string                 `protobuf:"bytes,6,opt,name=retry_step,json=retryStep,proto3" json:"retry_step,omitempty"`               // as RetryJobWithInputRequest.step
 	RetryNoEffect []string               `protobuf:"bytes,7,rep,name=retry_no_effect,json=retryNoEffect,proto3" json:"retry_no_effect,omitempty"` // as RetryJobWithInputRequest.no_effect
+	Answers       *Answers               `protobuf:"bytes,8,opt,name=answers,proto3" json:"answers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -893,12 +918,20 @@ func (x *PreviewRerunRequest) GetRetryNoEffect() []string {
 	return nil
 }
 
+func (x *PreviewRerunRequest) GetAnswers() *Answers {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
 // ForkPreview describes the fork to preview. Its fields are those of ForkJobRequest.
 type ForkPreview struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	Input         *Value                 `protobuf:"bytes,2,opt,name=input,proto3" json:"input,omitempty"`
 	Results       map[string][]byte      `protobuf:"bytes,3,rep,name=results,proto3" json:"results,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Force         bool                   `protobuf:"varint,70,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -954,16 +987,26 @@ func (x *ForkPreview) GetResults() map[string][]byte {
 	return nil
 }
 
+func (x *ForkPreview) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
 type PreviewRerunResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Steps   []*RerunStep           `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`      // all steps of the job, in the order of its graph
 	Partial bool                   `protobuf:"varint,2,opt,name=partial,proto3" json:"partial,omitempty"` // some child jobs are not listed: the limit is 1,000 of their steps
 	Index   uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	// The texts of the other fields may change. A fork has only warnings.
-	Warnings      []string    `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`                              // such as the effects that it repeats and the compensations that it drops
-	Signals       []string    `protobuf:"bytes,5,rep,name=signals,proto3" json:"signals,omitempty"`                                // the signals that return and are received again; after 100, the number of the others
-	UnsafeRewind  bool        `protobuf:"varint,6,opt,name=unsafe_rewind,json=unsafeRewind,proto3" json:"unsafe_rewind,omitempty"` // the rewind may repeat an effect or drop a compensation: do not suggest it
-	Repair        *RepairHint `protobuf:"bytes,7,opt,name=repair,proto3" json:"repair,omitempty"`                                  // for a plain retry, from cluster version 11; absent if no input can be corrected
+	Warnings     []string    `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`                              // such as the effects that it repeats and the compensations that it drops
+	Signals      []string    `protobuf:"bytes,5,rep,name=signals,proto3" json:"signals,omitempty"`                                // the signals that return and are received again; after 100, the number of the others
+	UnsafeRewind bool        `protobuf:"varint,6,opt,name=unsafe_rewind,json=unsafeRewind,proto3" json:"unsafe_rewind,omitempty"` // the rewind may repeat an effect or drop a compensation: do not suggest it
+	Repair       *RepairHint `protobuf:"bytes,7,opt,name=repair,proto3" json:"repair,omitempty"`                                  // for a plain retry, from cluster version 11; absent if no input can be corrected
+	// Why the action would be refused without further answers, or "". Its text may change.
+	Refusal       string      `protobuf:"bytes,8,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	Questions     []*Question `protobuf:"bytes,9,rep,name=questions,proto3" json:"questions,omitempty"` // the steps that need an answer; at most 1,000
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1043,6 +1086,20 @@ func (x *PreviewRerunResponse) GetUnsafeRewind() bool {
 func (x *PreviewRerunResponse) GetRepair() *RepairHint {
 	if x != nil {
 		return x.Repair
+	}
+	return nil
+}
+
+func (x *PreviewRerunResponse) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
+func (x *PreviewRerunResponse) GetQuestions() []*Question {
+	if x != nil {
+		return x.Questions
 	}
 	return nil
 }
@@ -1273,6 +1330,75 @@ func (x *RerunStep) GetSteps() []*RerunStep {
 	return nil
 }
 
+// Question is a step whose effect an action could repeat or skip.
+type Question struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`       // its name in Answers
+	Key           string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`         // its idempotency key, or what its keys begin with; "" if it has none
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`   // text that may change
+	Answers       []string               `protobuf:"bytes,4,rep,name=answers,proto3" json:"answers,omitempty"` // the fields of Answers that accept it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Question) Reset() {
+	*x = Question{}
+	mi := &file_v1_steer_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Question) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Question) ProtoMessage() {}
+
+func (x *Question) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_steer_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Question.ProtoReflect.Descriptor instead.
+func (*Question) Descriptor() ([]byte, []int) {
+	return file_v1_steer_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Question) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *Question) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Question) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Question) GetAnswers() []string {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
 var File_v1_steer_proto protoreflect.FileDescriptor
 
 const file_v1_steer_proto_rawDesc = "" +
@@ -1308,22 +1434,23 @@ const file_v1_steer_proto_rawDesc = "" +
 	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x0e\n" +
 	"\x02at\x18\x03 \x01(\tR\x02at\x12\x16\n" +
-	"\x06before\x18\x04 \x03(\tR\x06before\"\x7f\n" +
+	"\x06before\x18\x04 \x03(\tR\x06before\"\xae\x01\n" +
 	"\x12ChangeInputRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\tR\x04step\x12'\n" +
-	"\x05input\x18\x04 \x01(\v2\x11.fanfold.v1.ValueR\x05input\"U\n" +
+	"\x05input\x18\x04 \x01(\v2\x11.fanfold.v1.ValueR\x05input\x12-\n" +
+	"\aanswers\x18\x05 \x01(\v2\x13.fanfold.v1.AnswersR\aanswers\"G\n" +
 	"\x13ChangeInputResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04note\x18\x03 \x01(\tR\x04note\"\xa2\x01\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05indexJ\x04\b\x03\x10\x04\"\xd1\x01\n" +
 	"\x18RetryJobWithInputRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12'\n" +
 	"\x05input\x18\x03 \x01(\v2\x11.fanfold.v1.ValueR\x05input\x12\x12\n" +
 	"\x04step\x18\x04 \x01(\tR\x04step\x12\x1b\n" +
-	"\tno_effect\x18\x05 \x03(\tR\bnoEffect\"\xab\x02\n" +
+	"\tno_effect\x18\x05 \x03(\tR\bnoEffect\x12-\n" +
+	"\aanswers\x18\x06 \x01(\v2\x13.fanfold.v1.AnswersR\aanswers\"\xf0\x02\n" +
 	"\x0eForkJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -1331,13 +1458,15 @@ const file_v1_steer_proto_rawDesc = "" +
 	"\x05input\x18\x04 \x01(\v2\x11.fanfold.v1.ValueR\x05input\x12A\n" +
 	"\aresults\x18\x05 \x03(\v2'.fanfold.v1.ForkJobRequest.ResultsEntryR\aresults\x12\x15\n" +
 	"\x06new_id\x18\x06 \x01(\tR\x05newId\x12\x18\n" +
-	"\areplace\x18\a \x01(\bR\areplace\x1a:\n" +
+	"\areplace\x18\a \x01(\bR\areplace\x12-\n" +
+	"\aanswers\x18\b \x01(\v2\x13.fanfold.v1.AnswersR\aanswers\x12\x14\n" +
+	"\x05force\x18F \x01(\bR\x05force\x1a:\n" +
 	"\fResultsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"7\n" +
 	"\x0fForkJobResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\x8a\x02\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xb9\x02\n" +
 	"\x13PreviewRerunRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12+\n" +
@@ -1348,14 +1477,16 @@ const file_v1_steer_proto_rawDesc = "" +
 	"retryInput\x12\x1d\n" +
 	"\n" +
 	"retry_step\x18\x06 \x01(\tR\tretryStep\x12&\n" +
-	"\x0fretry_no_effect\x18\a \x03(\tR\rretryNoEffect\"\xc6\x01\n" +
+	"\x0fretry_no_effect\x18\a \x03(\tR\rretryNoEffect\x12-\n" +
+	"\aanswers\x18\b \x01(\v2\x13.fanfold.v1.AnswersR\aanswers\"\xdc\x01\n" +
 	"\vForkPreview\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12'\n" +
 	"\x05input\x18\x02 \x01(\v2\x11.fanfold.v1.ValueR\x05input\x12>\n" +
-	"\aresults\x18\x03 \x03(\v2$.fanfold.v1.ForkPreview.ResultsEntryR\aresults\x1a:\n" +
+	"\aresults\x18\x03 \x03(\v2$.fanfold.v1.ForkPreview.ResultsEntryR\aresults\x12\x14\n" +
+	"\x05force\x18F \x01(\bR\x05force\x1a:\n" +
 	"\fResultsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xfe\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xcc\x02\n" +
 	"\x14PreviewRerunResponse\x12+\n" +
 	"\x05steps\x18\x01 \x03(\v2\x15.fanfold.v1.RerunStepR\x05steps\x12\x18\n" +
 	"\apartial\x18\x02 \x01(\bR\apartial\x12\x14\n" +
@@ -1363,7 +1494,9 @@ const file_v1_steer_proto_rawDesc = "" +
 	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12\x18\n" +
 	"\asignals\x18\x05 \x03(\tR\asignals\x12#\n" +
 	"\runsafe_rewind\x18\x06 \x01(\bR\funsafeRewind\x12.\n" +
-	"\x06repair\x18\a \x01(\v2\x16.fanfold.v1.RepairHintR\x06repair\"~\n" +
+	"\x06repair\x18\a \x01(\v2\x16.fanfold.v1.RepairHintR\x06repair\x12\x18\n" +
+	"\arefusal\x18\b \x01(\tR\arefusal\x122\n" +
+	"\tquestions\x18\t \x03(\v2\x14.fanfold.v1.QuestionR\tquestions\"~\n" +
 	"\n" +
 	"RepairHint\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x12\n" +
@@ -1382,7 +1515,12 @@ const file_v1_steer_proto_rawDesc = "" +
 	"\n" +
 	"items_kept\x18\x05 \x01(\x04R\titemsKept\x12\x1b\n" +
 	"\tchild_job\x18\x06 \x01(\tR\bchildJob\x12+\n" +
-	"\x05steps\x18\a \x03(\v2\x15.fanfold.v1.RerunStepR\x05stepsB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
+	"\x05steps\x18\a \x03(\v2\x15.fanfold.v1.RerunStepR\x05steps\"b\n" +
+	"\bQuestion\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\tR\x04step\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x18\n" +
+	"\aanswers\x18\x04 \x03(\tR\aanswersB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
 
 var (
 	file_v1_steer_proto_rawDescOnce sync.Once
@@ -1396,7 +1534,7 @@ func file_v1_steer_proto_rawDescGZIP() []byte {
 	return file_v1_steer_proto_rawDescData
 }
 
-var file_v1_steer_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_v1_steer_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_v1_steer_proto_goTypes = []any{
 	(*PauseJobRequest)(nil),          // 0: fanfold.v1.PauseJobRequest
 	(*PauseJobResponse)(nil),         // 1: fanfold.v1.PauseJobResponse
@@ -1416,28 +1554,35 @@ var file_v1_steer_proto_goTypes = []any{
 	(*RepairHint)(nil),               // 15: fanfold.v1.RepairHint
 	(*UnknownOutcome)(nil),           // 16: fanfold.v1.UnknownOutcome
 	(*RerunStep)(nil),                // 17: fanfold.v1.RerunStep
-	nil,                              // 18: fanfold.v1.ForkJobRequest.ResultsEntry
-	nil,                              // 19: fanfold.v1.ForkPreview.ResultsEntry
-	(*Value)(nil),                    // 20: fanfold.v1.Value
+	(*Question)(nil),                 // 18: fanfold.v1.Question
+	nil,                              // 19: fanfold.v1.ForkJobRequest.ResultsEntry
+	nil,                              // 20: fanfold.v1.ForkPreview.ResultsEntry
+	(*Value)(nil),                    // 21: fanfold.v1.Value
+	(*Answers)(nil),                  // 22: fanfold.v1.Answers
 }
 var file_v1_steer_proto_depIdxs = []int32{
-	20, // 0: fanfold.v1.ChangeInputRequest.input:type_name -> fanfold.v1.Value
-	20, // 1: fanfold.v1.RetryJobWithInputRequest.input:type_name -> fanfold.v1.Value
-	20, // 2: fanfold.v1.ForkJobRequest.input:type_name -> fanfold.v1.Value
-	18, // 3: fanfold.v1.ForkJobRequest.results:type_name -> fanfold.v1.ForkJobRequest.ResultsEntry
-	13, // 4: fanfold.v1.PreviewRerunRequest.fork:type_name -> fanfold.v1.ForkPreview
-	20, // 5: fanfold.v1.PreviewRerunRequest.retry_input:type_name -> fanfold.v1.Value
-	20, // 6: fanfold.v1.ForkPreview.input:type_name -> fanfold.v1.Value
-	19, // 7: fanfold.v1.ForkPreview.results:type_name -> fanfold.v1.ForkPreview.ResultsEntry
-	17, // 8: fanfold.v1.PreviewRerunResponse.steps:type_name -> fanfold.v1.RerunStep
-	15, // 9: fanfold.v1.PreviewRerunResponse.repair:type_name -> fanfold.v1.RepairHint
-	16, // 10: fanfold.v1.RepairHint.unknown:type_name -> fanfold.v1.UnknownOutcome
-	17, // 11: fanfold.v1.RerunStep.steps:type_name -> fanfold.v1.RerunStep
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	21, // 0: fanfold.v1.ChangeInputRequest.input:type_name -> fanfold.v1.Value
+	22, // 1: fanfold.v1.ChangeInputRequest.answers:type_name -> fanfold.v1.Answers
+	21, // 2: fanfold.v1.RetryJobWithInputRequest.input:type_name -> fanfold.v1.Value
+	22, // 3: fanfold.v1.RetryJobWithInputRequest.answers:type_name -> fanfold.v1.Answers
+	21, // 4: fanfold.v1.ForkJobRequest.input:type_name -> fanfold.v1.Value
+	19, // 5: fanfold.v1.ForkJobRequest.results:type_name -> fanfold.v1.ForkJobRequest.ResultsEntry
+	22, // 6: fanfold.v1.ForkJobRequest.answers:type_name -> fanfold.v1.Answers
+	13, // 7: fanfold.v1.PreviewRerunRequest.fork:type_name -> fanfold.v1.ForkPreview
+	21, // 8: fanfold.v1.PreviewRerunRequest.retry_input:type_name -> fanfold.v1.Value
+	22, // 9: fanfold.v1.PreviewRerunRequest.answers:type_name -> fanfold.v1.Answers
+	21, // 10: fanfold.v1.ForkPreview.input:type_name -> fanfold.v1.Value
+	20, // 11: fanfold.v1.ForkPreview.results:type_name -> fanfold.v1.ForkPreview.ResultsEntry
+	17, // 12: fanfold.v1.PreviewRerunResponse.steps:type_name -> fanfold.v1.RerunStep
+	15, // 13: fanfold.v1.PreviewRerunResponse.repair:type_name -> fanfold.v1.RepairHint
+	18, // 14: fanfold.v1.PreviewRerunResponse.questions:type_name -> fanfold.v1.Question
+	16, // 15: fanfold.v1.RepairHint.unknown:type_name -> fanfold.v1.UnknownOutcome
+	17, // 16: fanfold.v1.RerunStep.steps:type_name -> fanfold.v1.RerunStep
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_v1_steer_proto_init() }
@@ -1453,7 +1598,7 @@ func file_v1_steer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_steer_proto_rawDesc), len(file_v1_steer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -61,4 +61,11 @@ var Fields = NewTable(
 		Fields: []string{"Failure.undecodable_input"}, Since: 12, Before: Pass,
 		Feature: "the error is permanent too",
 	},
+	Row{
+		Fields: []string{
+			"RetryJobRequest.answers", "RetryJobWithInputRequest.answers", "ChangeInputRequest.answers",
+			"PreviewRerunRequest.answers", "ForkJobRequest.answers", "ForkJobRequest.force", "ForkPreview.force",
+		},
+		Since: 12, Before: Pass, Feature: "an older leader asks no questions",
+	},
 )

@@ -44,7 +44,7 @@ func (x *Execution) NextKey(step, compensation string) string {
 	if e := x.byName[identity{compensation, x.counts[compensation] + 1}]; e != nil && e.keyGeneration != 0 {
 		undone = e.keyGeneration - 1 // its step was committed before the job was retried
 	}
-	return x.host().Key(undone) + (&RunningStep{identity: id, run: x.run}).KeySuffix()
+	return x.host().Key(undone, (&RunningStep{identity: id, run: x.run}).KeySuffix())
 }
 
 // Compensate registers a compensation for the next step with a name. The record has the graph of its

@@ -24,9 +24,8 @@ type Host interface {
 	HasReplies() bool
 	// TakeReplies removes and returns the replies that the function has staged.
 	TakeReplies() []*apiv1.Reply
-	// Key returns the idempotency key that the function has after that many compensations. A step adds
-	// its suffix to it.
-	Key(undone uint32) string
+	// Key returns the idempotency key of the step with a suffix, after that many compensations of the function.
+	Key(undone uint32, suffix string) string
 	// List completes q with the function's job and step, and sends it.
 	List(q *apiv1.ListJournalRequest) (*apiv1.ListJournalResponse, error)
 	// Read downloads the value of an entry.

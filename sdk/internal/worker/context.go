@@ -62,7 +62,7 @@ func (a *Attempt) KeyIn(ctx context.Context) string {
 		return key
 	}
 	if step, own := replay.StepOf(ctx); own || (step != nil && a.Strict()) {
-		return key + step.KeySuffix()
+		return a.stepKey(a.msg.Undone, step.KeySuffix())
 	}
 	if x := replay.Of(ctx); x != nil {
 		x.Hazard("sdk.Key belongs to a step: call it inside durable.Step with that step's context, or use sdk.Info(ctx).Job")
@@ -72,6 +72,14 @@ func (a *Attempt) KeyIn(ctx context.Context) string {
 
 // key returns the idempotency key of the attempt's task.
 func (a *Attempt) key() string { return a.keyAfter(a.msg.Undone) }
+
+// stepKey returns the key of a function's step, which an operator may have kept or replaced.
+func (a *Attempt) stepKey(undone uint32, suffix string) string {
+	if own, ok := a.msg.StepUndone[suffix]; ok {
+		undone = own
+	}
+	return a.keyAfter(undone) + suffix
+}
 
 func (a *Attempt) keyAfter(undone uint32) string {
 	m := a.msg

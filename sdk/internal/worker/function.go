@@ -108,7 +108,7 @@ func (f *functionAttempt) HasReplies() bool { return f.replies.newest.Load() != 
 
 func (f *functionAttempt) TakeReplies() []*apiv1.Reply { return f.takeReplies() }
 
-func (f *functionAttempt) Key(undone uint32) string { return f.keyAfter(undone) }
+func (f *functionAttempt) Key(undone uint32, suffix string) string { return f.stepKey(undone, suffix) }
 
 func (f *functionAttempt) SetReplaying(on bool) { f.replaying.Store(on) }
 

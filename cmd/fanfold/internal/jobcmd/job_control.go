@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -164,6 +164,7 @@ func jobBindCmd(a *cli.App) *cobra.Command {
 
 func jobChangeCmd(a *cli.App) *cobra.Command {
 	var input, step string
+	answers := new(apiv1.Answers)
 	cmd := onJob(a, "change ID -i JSON|@FILE|-", "Change the input of an unfinished job or of a waiting task",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			if !cmd.Flags().Changed("input") {
@@ -179,15 +180,13 @@ func jobChangeCmd(a *cli.App) *cobra.Command {
 				return err
 			}
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ChangeInput,
-				&apiv1.ChangeInputRequest{Id: id, Namespace: namespace, Step: step, Input: value})
-			if note := answer.GetNote(); note != "" {
-				a.Note("warning: %s", output.Plain(note))
-			}
+				&apiv1.ChangeInputRequest{Id: id, Namespace: namespace, Step: step, Input: value, Answers: answers})
 			return a.Done(err, "job %s is %s; tasks that start from now on get the new input", id, answer.GetState())
 		})
 	cmd.Example = cli.Examples(`fanfold job change 01M84AC5 -i '{"order":42}'`)
 	cmd.Flags().StringVarP(&input, "input", "i", "", "new input: JSON, @FILE, or - for stdin")
 	cmd.Flags().StringVar(&step, "step", "", "override the input of this step only")
+	answerFlags(cmd, answers, true)
 	return cmd
 }
 

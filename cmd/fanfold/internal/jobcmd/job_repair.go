@@ -35,6 +35,7 @@ func repair(
 	if dryRun {
 		return previewRerun(ctx, a, client, &apiv1.PreviewRerunRequest{
 			Id: q.Id, Namespace: q.Namespace, RetryInput: q.Input, RetryStep: q.Step, RetryNoEffect: q.NoEffect,
+			Answers: q.Answers,
 		})
 	}
 	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.RetryJobWithInput, q)
@@ -47,7 +48,7 @@ func checkRepairFlags(cmd *cobra.Command, step, input string) error {
 	flags := cmd.Flags()
 	switch {
 	case flags.Lookup("from").Value.String() != "":
-		return exit.Usagef("--from and --input, --step or --no-effect are mutually exclusive: " +
+		return exit.Usagef("--from and --input or --step are mutually exclusive: " +
 			"those find the failed entry by themselves")
 	case flags.Changed("input") && strings.TrimSpace(input) == "":
 		return exit.Usagef("--input is empty: give a JSON document, or leave the flag out")

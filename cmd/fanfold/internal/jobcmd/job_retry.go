@@ -2,6 +2,7 @@ package jobcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -23,26 +24,31 @@ const dryRunUsage = "list which steps would be kept and which would run, and cha
 func jobRetryCmd(a *cli.App) *cobra.Command {
 	var dryRun, resend bool
 	var from, input, step string
-	var noEffect []string
+	answers := new(apiv1.Answers)
 	cmd := onJob(a, "retry ID [-i JSON|@FILE|-] [--from ENTRY]", "Retry a failed or canceled job, or rewind a held one",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			if resend && from == "" {
 				return exit.Usagef("--resend needs --from")
 			}
-			if flags := cmd.Flags(); flags.Changed("input") || flags.Changed("step") || flags.Changed("no-effect") {
-				request := &apiv1.RetryJobWithInputRequest{Id: id, Namespace: namespace, Step: step, NoEffect: noEffect}
+			rulesOut := len(answers.NoEffect) > 0 && from == ""
+			if flags := cmd.Flags(); flags.Changed("input") || flags.Changed("step") || rulesOut {
+				request := &apiv1.RetryJobWithInputRequest{
+					Id: id, Namespace: namespace, Step: step, NoEffect: answers.NoEffect,
+					Answers: &apiv1.Answers{SameKey: answers.SameKey, Repeat: answers.Repeat},
+				}
 				return repair(cmd, a, client, request, input, dryRun)
 			}
 			if dryRun {
-				return previewRerun(cmd.Context(), a, client, &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace, RetryFrom: from})
+				return previewRerun(cmd.Context(), a, client,
+					&apiv1.PreviewRerunRequest{Id: id, Namespace: namespace, RetryFrom: from, Answers: answers})
 			}
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob,
-				&apiv1.RetryJobRequest{Id: id, Namespace: namespace, From: from, Resend: resend})
+				&apiv1.RetryJobRequest{Id: id, Namespace: namespace, From: from, Resend: resend, Answers: answers})
 			return reportRetry(a, id, answer, err)
 		})
 	cmd.Example = cli.Examples(
-		"fanfold job retry 01M84AC5 --dry-run",
 		"fanfold job retry 01M84AC5",
+		"fanfold job retry 01M84AC5 --same-key payout",
 		"fanfold job retry 01M84AC5 -i @corrected.json",
 		"fanfold job retry 01M84AC5 --step ship -i @corrected.json",
 		"fanfold job retry 01M84AC5 --from ship",
@@ -54,7 +60,10 @@ func jobRetryCmd(a *cli.App) *cobra.Command {
   RESUME  The step continues where it stopped, with the same idempotency key. A map keeps
           the items that succeeded, and a child job is retried in place.
   RUN     The step runs from its start: it has not run yet, it was compensated, or it comes
-          after a step that had succeeded and runs again. Its idempotency key is new.
+          after a step that had succeeded and runs again. Its idempotency key is new, unless
+          it has failed and gets the same input again.
+
+` + answersHelp + `
 
 With --input, the job gets a corrected input. Steps and journal entries that succeeded keep their
 results. A step whose input changes runs under a new key, so it must not have had its effect. If the
@@ -66,17 +75,14 @@ while its schedule's overlap policy forbids it. The key and the schedule of a ch
 of its top-level job. If the rest of its saga was compensated, retry the top-level job instead.
 
 A durable function keeps its journal. With --from, it forgets the given entry and all later ones,
-and runs them again. Steps keep their idempotency keys, even if their inputs change; later calls
-become new jobs. --dry-run names the successful steps and the calls that it removes. This rewind also
-works for a job that is held or whose step waits for a retry, and for a called function, whose
-callers are then retried too. A message that was sent is not sent again. If it has changed, the job
-is held, unless you pass --resend. In a job that was compensated, all steps that run again have new
-keys, and the messages after the first compensated step are sent again.`
+and runs them again. A failed step keeps its idempotency key, and later calls become new jobs. This
+rewind also works for a job that is held or whose step waits for a retry, and for a called function,
+whose callers are then retried too. A message that was sent is not sent again. If it has changed, the
+job is held, unless you pass --resend.`
 	cmd.Flags().StringVarP(&input, "input", "i", "",
 		"corrected input: JSON, @FILE, or - for stdin (default: the job's input)")
 	cmd.Flags().StringVar(&step, "step", "", "give --input to this step, which reads an earlier result")
-	cmd.Flags().StringArrayVar(&noEffect, "no-effect", nil,
-		"confirm that this `step` had no effect, after you have looked up its key (repeatable)")
+	answerFlags(cmd, answers, true)
 	rewindFlags(cmd, &from, &resend)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd
@@ -117,16 +123,20 @@ func previewRerun(ctx context.Context, a *cli.App, client *apiclient.Client, q *
 	if plan.GetPartial() {
 		fmt.Fprintln(a.Err, "some child jobs have too many steps to list")
 	}
-	return a.Printer().Message(plan, func(rows *output.Rows) {
+	err = a.Printer().Message(plan, func(rows *output.Rows) {
 		rows.Add("STEP", "ACTION", "REASON")
 		for _, row := range statusview.RerunRows(plan.GetSteps()) {
 			rows.Add(row.Step, row.Action, row.Reason)
 		}
 	})
+	if refusal := plan.GetRefusal(); err == nil && refusal != "" {
+		return exit.With(exit.Conflict, "", errors.New(output.Plain(refusal)))
+	}
+	return err
 }
 
 func jobForkCmd(a *cli.App) *cobra.Command {
-	var request apiv1.ForkJobRequest
+	request := &apiv1.ForkJobRequest{Answers: new(apiv1.Answers)}
 	var input string
 	var results []string
 	var dryRun bool
@@ -153,34 +163,36 @@ func jobForkCmd(a *cli.App) *cobra.Command {
 				}
 				request.Results[step] = doc
 			}
-			fork := &apiv1.ForkPreview{From: request.From, Input: request.Input, Results: request.Results}
-			preview := &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace, Fork: fork}
+			preview := &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace, Answers: request.Answers}
+			preview.Fork = &apiv1.ForkPreview{
+				From: request.From, Input: request.Input, Results: request.Results, Force: request.Force,
+			}
 			if dryRun {
-				if original := failedJob(cmd.Context(), client, preview); original.GetPartOf() != "" {
-					fmt.Fprintln(a.Err, "warning:", parentWarning(original.GetPartOf()))
-				}
 				return previewRerun(cmd.Context(), a, client, preview)
 			}
-			warnings := forkWarnings(cmd.Context(), client, preview, request.Replace)
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ForkJob, &request)
+			// The fork reports its own errors.
+			plan, _ := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PreviewRerun, preview)
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ForkJob, request)
 			if err != nil {
 				return err
 			}
-			for _, warning := range warnings {
+			for _, warning := range plan.GetWarnings() {
 				fmt.Fprintln(a.Err, "warning:", output.Plain(warning))
 			}
 			return a.Printer().Message(answer, func(rows *output.Rows) { rows.Add(answer.GetId()) })
 		})
 	cmd.Example = cli.Examples(
-		"fanfold job fork 01M84AC5 --from ship --dry-run",
-		"fanfold job fork 01M84AC5 --from ship --replace",
+		"fanfold job fork 01M84AC5 --from ship",
+		"fanfold job fork 01M84AC5 --repeat '*'",
 	)
 	cmd.Long = `Starts a new job from a step of an existing job and prints the new ID. Without --from, every step
 runs again.
 
 To repair a failed job, use "fanfold job retry --input" instead: a fork has new idempotency keys, and
-lacks the original's unique key, job key, batch and signals. The original lists its forks, and a retry
-of it warns of them. With --replace, it leaves the dead-letter queue, and can no longer be retried.
+lacks the original's unique key, job key, batch and signals. A failed or canceled original is replaced:
+it leaves the dead-letter queue, and can no longer be retried.
+
+` + answersHelp + `
 
 The fork reuses the result of every step that succeeded, except the given step, compensated
 steps, and the steps that come after either. All other steps run from their start. A branch that
@@ -190,41 +202,9 @@ each step as KEEP, SKIP or RUN.`
 	cmd.Flags().StringVarP(&input, "input", "i", "",
 		"new input: JSON, @FILE, or - for stdin (default: the original job's input)")
 	cmd.Flags().StringArrayVar(&results, "result", nil, "override the result of an earlier step, as STEP=JSON (repeatable)")
-	cmd.Flags().BoolVar(&request.Replace, "replace", false, "mark the failed or canceled original as replaced")
+	answerFlags(cmd, request.Answers, false)
+	cmd.Flags().BoolVar(&request.Force, "force", false,
+		"replace a child job although its parent then cannot be retried, or fork a job that was replaced")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd
-}
-
-// forkWarnings returns the warnings for a fork that is about to be made. It ignores errors, because
-// the fork reports its own.
-func forkWarnings(ctx context.Context, client *apiclient.Client, q *apiv1.PreviewRerunRequest, replaces bool) []string {
-	plan, _ := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.PreviewRerun, q)
-	warnings := plan.GetWarnings()
-	job := failedJob(ctx, client, q)
-	if job == nil {
-		return warnings
-	}
-	if parent := job.GetPartOf(); parent != "" {
-		warnings = append(warnings, parentWarning(parent))
-	}
-	if !replaces && job.GetReplacedBy() == "" {
-		warnings = append(warnings, fmt.Sprintf("job %s stays in the dead-letter queue, and a retry would do its "+
-			"work again: remove it with `fanfold job purge %[1]s`, or next time fork with --replace", q.Id))
-	}
-	return warnings
-}
-
-// failedJob returns the original of a fork, or nil if it has not failed or cannot be read.
-func failedJob(ctx context.Context, client *apiclient.Client, q *apiv1.PreviewRerunRequest) *apiv1.JobStatus {
-	original, _ := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetJob,
-		&apiv1.GetJobRequest{Id: q.Id, Namespace: q.Namespace})
-	if original.GetJob().GetState() != "FAILURE" {
-		return nil
-	}
-	return original.GetJob()
-}
-
-func parentWarning(parent string) string {
-	return fmt.Sprintf("the parent job %s does not get the result of a fork. To pass it "+
-		"on, run `fanfold job fork %[1]s --replace --from NEXT --result STEP=VALUE`", parent)
 }
