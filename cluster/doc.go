@@ -30,7 +30,6 @@
 //	internal/api             the API that a node serves
 //	internal/authprobe       asking another node whether its cluster has tokens
 //	internal/bulk            selection of the jobs of bulk operations
-//	internal/bulkwarning     which warning a bulk dry run shows
 //	internal/connrecycle     closing of API connections without failing a call
 //	internal/dashboard       the web UI
 //	internal/datadir         the files of the data directory

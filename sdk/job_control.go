@@ -14,7 +14,8 @@ import (
 
 // Cancel cancels a job. Tasks that have not started never will, and the contexts of running ones
 // are canceled with cause [ErrJobCanceled]. No attempt starts after Cancel returns. It returns
-// [ErrConflict] if the job has already succeeded or failed.
+// [ErrConflict] if the job has already succeeded or failed. It also does so for a compensation job, and
+// for a child job whose parent may then fail and compensate other jobs; see BulkConfig.Force.
 //
 //go:noinline
 func (c *Client) Cancel(ctx context.Context, id, reason string) error {
@@ -134,7 +135,8 @@ func (c *Client) start(ctx context.Context, what string, req *apiv1.StartJobRequ
 	}, nil)
 }
 
-// Purge deletes a finished job and its results. It returns [ErrNotEnded] for an unfinished job.
+// Purge deletes a finished job and its results. It returns [ErrNotEnded] for an unfinished job, and
+// [ErrConflict] if that would abandon a stuck compensation; see BulkConfig.Force.
 //
 //go:noinline
 func (c *Client) Purge(ctx context.Context, id string) error {

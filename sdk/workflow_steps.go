@@ -283,7 +283,7 @@ func Tolerate(n int) EachOnly {
 }
 
 // RunAll disables fail-fast for an [Each]: all items run even if some fail permanently, and the job
-// fails afterward. A retry of the job ([Client.Retry], `fanfold job retry` or `fanfold dead retry`)
+// fails afterward. A retry of the job ([Client.Retry], `fanfold job retry` or `fanfold bulk retry`)
 // runs only the failed items, so later steps get the complete list.
 func RunAll() EachOnly {
 	return func(s *settings) { s.options.RunAll = true }

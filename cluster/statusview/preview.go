@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fanfold/fanfold/cluster/internal/bulkwarning"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -20,7 +19,11 @@ const (
 	Abandoned     = "ABANDONED"
 	EffectKept    = "EFFECT_KEPT"
 	KeyPassed     = "KEY_PASSED"
+	Breakpoint    = "BREAKPOINT"
 )
+
+// MaxRejections limits the rejected jobs that a preview lists.
+const MaxRejections = 1000
 
 // previewChunk is the most jobs that one request may name.
 const previewChunk = 1000
@@ -29,8 +32,9 @@ const previewChunk = 1000
 type Preview struct {
 	Jobs, Skipped    uint64
 	Rejected, Warned uint64
-	Rejection        string // the last
-	Warning          string // the last of the most harmful
+	Rejection        string   // the last
+	Rejections       []string // the first MaxRejections
+	Warning          string   // the last
 	Workflows        []*apiv1.BulkCount
 	Effects          []*apiv1.BulkEffect
 	KeyHolders       []string
@@ -59,10 +63,11 @@ func PreviewOperation(call PreviewCall, namespace string, op *apiv1.BulkOperatio
 	}
 }
 
-// PreviewJobs is like PreviewOperation, for the calls that apply an action to each of some jobs.
+// PreviewJobs is like PreviewOperation, for the calls that apply an action to each of some jobs. It
+// shows what they would do with force.
 func PreviewJobs(call PreviewCall, namespace, action string, ids ...string) (*Preview, error) {
 	p := &Preview{action: action}
-	q := &apiv1.PreviewBulkRequest{Namespace: namespace, Operation: &apiv1.BulkOperation{Action: action}}
+	q := &apiv1.PreviewBulkRequest{Namespace: namespace, Operation: &apiv1.BulkOperation{Action: action, Force: true}}
 	for chunk := range slices.Chunk(ids, previewChunk) {
 		q.Jobs = chunk
 		if err := p.addPage(call, q); err != nil {
@@ -98,8 +103,10 @@ func (p *Preview) addPage(call PreviewCall, q *apiv1.PreviewBulkRequest) error {
 	p.Skipped += page.GetSkipped()
 	p.Rejected += page.GetRejected()
 	p.Rejection = cmp.Or(page.GetLastRejection(), p.Rejection)
+	p.Rejections = append(p.Rejections, page.GetRejections()...)
+	p.Rejections = p.Rejections[:min(len(p.Rejections), MaxRejections)]
 	p.Warned += page.GetWarned()
-	p.Warning = bulkwarning.Combine(p.Warning, page.GetLastWarning(), p.action == "RETRY")
+	p.Warning = cmp.Or(page.GetLastWarning(), p.Warning)
 	p.KeyHolders = append(p.KeyHolders, page.GetEffects().GetKeyHolders()...)
 	p.Estimate = p.Estimate || page.GetEffects().GetEstimate()
 	p.Cutoff = page.GetCutoff()
@@ -177,6 +184,15 @@ func (p *Preview) LeavesChildren() bool {
 	return slices.Contains([]string{"PAUSE", "RESUME", "DELETE"}, p.action) && slices.ContainsFunc(left, isChild)
 }
 
+// NeedsForce reports whether an action that was previewed with force would be rejected for some jobs
+// without it.
+func (p *Preview) NeedsForce() bool {
+	return slices.ContainsFunc(p.Effects, func(e *apiv1.BulkEffect) bool {
+		compensatesOthers := e.GetKind() == Compensated && e.GetIfParentFails()
+		return compensatesOthers || e.GetKind() == Abandoned || e.GetKind() == Breakpoint
+	})
+}
+
 // Consequence is one line of a preview.
 type Consequence struct {
 	Kind    string // the same for any numbers and workflows
@@ -200,6 +216,7 @@ func (p *Preview) Consequences() (all []Consequence) {
 		ifParentFails, harmful bool
 	}{
 		{kind: Abandoned, noun: "compensation", text: "will be abandoned, which leaves effects in place", harmful: true},
+		{kind: Breakpoint, noun: "job", text: "will be resumed from a breakpoint", harmful: true},
 		{kind: JobReached, noun: "child job", text: "will also be " + done},
 		{kind: Compensated, noun: "job", text: "will be compensated", harmful: true},
 		{kind: EffectKept, noun: "job", text: keepsEffect, harmful: true},

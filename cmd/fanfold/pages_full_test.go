@@ -16,7 +16,7 @@ import (
 // job.
 //
 // A command is an indented line that begins with fanfold. Text after two spaces or a # is
-// commentary. In a transcript, a command begins with $ and its output follows. ID, BATCH, REDRIVE
+// commentary. In a transcript, a command begins with $ and its output follows. ID, BATCH
 // and DELIVERY stand for IDs that were printed earlier. Benchmarks are not run.
 func TestPages(t *testing.T) {
 	t.Parallel()

@@ -19,7 +19,7 @@ import (
 
 var (
 	printedID   = regexp.MustCompile(`\b[0-9A-HJKMNP-TV-Z]{26}\b`)
-	placeholder = regexp.MustCompile(`^(ID|BATCH|REDRIVE|DELIVERY|PAYOUT|ORDER|START|END)$`)
+	placeholder = regexp.MustCompile(`^(ID|BATCH|DELIVERY|PAYOUT|ORDER|START|END)$`)
 	varies      = regexp.MustCompile(`leader\b|follower\b|whsec_\S+|\b[0-9A-HJKMNP-TV-Z]{26}\b|\d+(?:ms|s)?\b|\d+|\s{2,}`)
 	appliedRow  = regexp.MustCompile(` true +\d`) // a reachable node that has applied an entry
 	aside       = regexp.MustCompile(`\s{2,}.*$|\s#.*$`)
@@ -148,8 +148,6 @@ func scriptPage(ts *testscript.TestScript, neg bool, args []string) {
 	case id == "":
 	case command == "batch create":
 		ts.Setenv("BATCH", id)
-	case command == "dead retry":
-		ts.Setenv("REDRIVE", id)
 	case command == "job list", args[1] == "submit":
 		ts.Setenv("ID", id)
 	}

@@ -5436,6 +5436,7 @@ type Bulk struct {
 	Resend        bool                   `protobuf:"varint,4,opt,name=resend,proto3" json:"resend,omitempty"`                     // REWIND: as in RetryJob
 	Descendants   bool                   `protobuf:"varint,5,opt,name=descendants,proto3" json:"descendants,omitempty"`           // PAUSE, RESUME, DELETE: also attached child jobs; from version 9
 	Answers       *Answers               `protobuf:"bytes,6,opt,name=answers,proto3" json:"answers,omitempty"`                    // RETRY, REWIND: for each job; from version 12
+	Force         bool                   `protobuf:"varint,70,opt,name=force,proto3" json:"force,omitempty"`                      // RESUME: also jobs that have paused at a breakpoint; from version 12
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5510,6 +5511,13 @@ func (x *Bulk) GetAnswers() *Answers {
 		return x.Answers
 	}
 	return nil
+}
+
+func (x *Bulk) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 // AdvanceBulk applies a bulk operation to the jobs that the leader has found after its cursor.
@@ -8917,14 +8925,15 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\adiscard\x18\x06 \x01(\bR\adiscard\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1b\n" +
 	"\ttop_level\x18\b \x01(\bR\btopLevel\x12(\n" +
-	"\x04bulk\x18\t \x01(\v2\x14.fanfold.fsm.v1.BulkR\x04bulk\"\xda\x02\n" +
+	"\x04bulk\x18\t \x01(\v2\x14.fanfold.fsm.v1.BulkR\x04bulk\"\xf0\x02\n" +
 	"\x04Bulk\x123\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x1b.fanfold.fsm.v1.Bulk.ActionR\x06action\x12\x18\n" +
 	"\arequest\x18\x02 \x01(\fR\arequest\x12\x1b\n" +
 	"\tcutoff_ms\x18\x03 \x01(\x03R\bcutoffMs\x12\x16\n" +
 	"\x06resend\x18\x04 \x01(\bR\x06resend\x12 \n" +
 	"\vdescendants\x18\x05 \x01(\bR\vdescendants\x121\n" +
-	"\aanswers\x18\x06 \x01(\v2\x17.fanfold.fsm.v1.AnswersR\aanswers\"y\n" +
+	"\aanswers\x18\x06 \x01(\v2\x17.fanfold.fsm.v1.AnswersR\aanswers\x12\x14\n" +
+	"\x05force\x18F \x01(\bR\x05force\"y\n" +
 	"\x06Action\x12\x0f\n" +
 	"\vUNSPECIFIED\x10\x00\x12\n" +
 	"\n" +

@@ -196,10 +196,10 @@ func TestProblems_LastAsLongAsTheirCauses(t *testing.T) {
 		schedule, err := w.Client().GetSchedule(w.ctx, "digest")
 		w.must(err)
 		want := []string{
-			"DEAD_JOBS: fanfold dead retry --workflow saga",
+			"DEAD_JOBS: fanfold bulk retry --workflow saga",
 			"FAILING: fanfold bulk retry-now --task crm --state RETRY --fingerprint GROUP",
 			"FAILING: fanfold bulk retry-now --task digest --state RETRY --fingerprint GROUP",
-			"KEY_HELD: fanfold explain " + holder.ID(), "NOT_COMPENSATED: fanfold dead retry --workflow saga.undo",
+			"KEY_HELD: fanfold explain " + holder.ID(), "NOT_COMPENSATED: fanfold bulk retry --workflow saga.undo",
 			"SCHEDULE_BLOCKED: fanfold explain " + schedule.Holding.Job,
 		}
 		for n := range 12 {
@@ -213,7 +213,8 @@ func TestProblems_LastAsLongAsTheirCauses(t *testing.T) {
 		for _, id := range []string{syncing.ID(), schedule.Holding.Job} {
 			w.must(w.Client().Cancel(w.ctx, id, ""))
 		}
-		ask(w, apiv1connect.FanfoldClient.StartRedrive, &apiv1.StartRedriveRequest{Filter: &apiv1.DeadFilter{Workflow: "saga.undo"}})
+		_, err = w.Client().Bulk(w.ctx, sdk.BulkConfig{Action: "RETRY", Filter: sdk.JobFilter{Workflow: "saga.undo"}})
+		w.must(err)
 		time.Sleep(11 * time.Minute)
 		if got := w.problems(); !cmp.Equal(got, want[:1]) { // the compensated job is still dead
 			t.Errorf("after the repair: %q", got)

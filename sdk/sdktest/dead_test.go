@@ -14,9 +14,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// TestRedrive_SurvivesAFailover: forty dead jobs are retried ten in a second; the leader is killed in the
+// TestBulk_SurvivesAFailover: forty dead jobs are retried ten in a second; the leader is killed in the
 // middle. Each runs again exactly once, and never more than ten in a second.
-func TestRedrive_SurvivesAFailover(t *testing.T) {
+func TestBulk_SurvivesAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 3)
 		var healed atomic.Bool
@@ -48,27 +48,22 @@ func TestRedrive_SurvivesAFailover(t *testing.T) {
 		}
 		healed.Store(true)
 		began := time.Now()
-		id, err := c.Client().StartRedrive(t.Context(), sdk.RedriveConfig{
-			Filter: sdk.DeadFilter{Fingerprint: groups[0].Fingerprint}, Jobs: 10, Period: time.Second,
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		outcome := make(chan *sdk.BulkStatus)
+		go func() {
+			status, err := c.Client().Bulk(t.Context(), sdk.BulkConfig{
+				Action: "RETRY", Fingerprint: groups[0].Fingerprint, Jobs: 10, Period: time.Second,
+			})
+			if err != nil {
+				t.Error(err)
+			}
+			outcome <- status
+		}()
 		time.Sleep(1500 * time.Millisecond)
 		if n := runs.Load(); n < 10 || n > 20 {
 			t.Errorf("%d jobs in 1.5 s at ten in a second", n)
 		}
 		c.KillLeader()
-		for {
-			all, err := c.Client().Redrives(t.Context())
-			if err != nil || len(all) != 1 {
-				t.Fatal(all, err)
-			}
-			if all[0].State != "RUNNING" {
-				break
-			}
-			time.Sleep(50 * time.Millisecond)
-		}
+		status := <-outcome
 		for n, job := range jobs {
 			if got, err := job.Await(t.Context()); err != nil || got != n {
 				t.Errorf("job %d: %d, %v", n, got, err)
@@ -78,9 +73,8 @@ func TestRedrive_SurvivesAFailover(t *testing.T) {
 			t.Errorf("forty jobs at ten in a second took %v", d)
 		}
 		time.Sleep(5 * time.Second)
-		all, err := c.Client().Redrives(t.Context())
-		if err != nil || len(all) != 1 || all[0].Id != id || all[0].State != "DONE" || all[0].Done != 40 || runs.Load() != 40 {
-			t.Errorf("redrives %v, %v; %d runs", all, err, runs.Load())
+		if status.GetDone() != 40 || runs.Load() != 40 {
+			t.Errorf("got %v and %d runs, want 40 of each", status, runs.Load())
 		}
 	})
 }

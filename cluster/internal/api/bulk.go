@@ -3,8 +3,10 @@ package api
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
+	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
@@ -34,15 +36,13 @@ func bulkQueue(q *apiv1.StartBulkRequest) string {
 // stoppedQueues lets a token stop only the bulk operations that it could have started.
 func stoppedQueues(e *affectedQueues, msg proto.Message) {
 	id, _ := convert.ParseJobID(msg.(*apiv1.StopRedriveRequest).GetId()) // the handler reports that
-	list, err := bulk.List(e.view(), e.namespace)
-	if err != nil {
+	list, _ := bulk.List(e.view(), e.namespace)
+	at := slices.IndexFunc(list, func(status *apiv1.BulkStatus) bool { return status.GetId() == id.String() })
+	if at < 0 { // it may be a stored redrive, of any queue
 		e.addAny()
+		return
 	}
-	for _, status := range list {
-		if status.GetId() == id.String() {
-			e.queues = append(e.queues, bulkQueue(status.GetRequest()))
-		}
-	}
+	e.queues = append(e.queues, bulkQueue(list[at].GetRequest()))
 }
 
 func (s *server) StartBulk(ctx context.Context, req *apiv1.StartBulkRequest) (*apiv1.StartBulkResponse, error) {
@@ -55,7 +55,7 @@ func (s *server) startBulk(
 	if len(q.GetReason()) > convert.ReasonMax {
 		return nil, convert.TooLarge("the reason is %d bytes; the maximum is %d", len(q.GetReason()), convert.ReasonMax)
 	}
-	id, err := redriveID(q.GetId())
+	id, err := convert.ParseJobID(cmp.Or(q.GetId(), ulid.Make().String()))
 	if err != nil {
 		return nil, err
 	}
@@ -71,6 +71,26 @@ func (s *server) startBulk(
 	// The cutoff is in milliseconds. What the caller submits after this answer must fall into the next.
 	time.Sleep(time.Millisecond)
 	return &apiv1.StartBulkResponse{Id: id.String(), Existing: existing, Index: index}, err
+}
+
+var _ = declare("StopRedrive", policy{
+	roles: authz.Operate, scope: authz.Namespace, audit: true, queues: stoppedQueues,
+})
+
+func (s *server) StopRedrive(ctx context.Context, req *apiv1.StopRedriveRequest) (*apiv1.StopRedriveResponse, error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.StopRedrive,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.StopRedriveRequest) (*apiv1.StopRedriveResponse, error) {
+			id, err := convert.ParseJobID(q.GetId())
+			if err != nil {
+				return nil, err
+			}
+			ns, err := convert.ParseNamespace(q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			ended, index, err := eng.StopRedrive(ctx, ns, id)
+			return &apiv1.StopRedriveResponse{Index: index, Ended: ended}, err
+		})
 }
 
 var _ = declare("PreviewBulk", policy{roles: authz.Read, scope: authz.Namespace})

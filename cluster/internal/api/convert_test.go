@@ -108,9 +108,7 @@ func TestInstants_SecondsAreRefused(t *testing.T) {
 	ask("not_before_ms", submit(&apiv1.Job{NotBeforeMs: seconds}))
 	ask("start_by_ms", submit(&apiv1.Job{Options: &apiv1.JobOptions{StartByMs: seconds}}))
 	ask("since_ms", func() error {
-		_, err := w.client.StartRedrive(t.Context(), &apiv1.StartRedriveRequest{
-			Discard: true, Filter: &apiv1.DeadFilter{SinceMs: seconds},
-		})
+		_, err := w.client.ListDead(t.Context(), &apiv1.ListDeadRequest{Filter: &apiv1.DeadFilter{SinceMs: seconds}})
 		return err
 	})
 	ask("end_ms", func() error {

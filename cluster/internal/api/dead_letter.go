@@ -4,11 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/oklog/ulid/v2"
-
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
-	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -95,89 +92,6 @@ func listDeadGroups(v *fsm.View, q *apiv1.ListDeadGroupsRequest) (*apiv1.ListDea
 	return res, nil
 }
 
-var _ = declare("StartRedrive", policy{
-	roles: authz.Operate, scope: authz.Namespace, audit: true, target: creationTarget, queues: startRedriveQueues,
-})
-
-func (s *server) StartRedrive(
-	ctx context.Context, req *apiv1.StartRedriveRequest,
-) (*apiv1.StartRedriveResponse, error) {
-	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.StartRedrive,
-		func(ctx context.Context, eng *engine.Engine, q *apiv1.StartRedriveRequest) (*apiv1.StartRedriveResponse, error) {
-			id, err := redriveID(q.GetId())
-			if err != nil {
-				return nil, err
-			}
-			ns, err := convert.ParseNamespace(q.GetNamespace())
-			if err != nil {
-				return nil, err
-			}
-			filter, err := convert.ParseDeadFilter(q.GetFilter())
-			if err != nil {
-				return nil, err
-			}
-			existing, index, err := eng.StartRedrive(ctx, &fsmpb.StartRedrive{Id: id[:], Namespace: ns, Filter: filter,
-				Jobs: q.GetJobs(), PeriodMs: q.GetPeriodMs(), Discard: q.GetDiscard(), Reason: q.GetReason(), TopLevel: q.GetTopLevel()})
-			return &apiv1.StartRedriveResponse{Id: id.String(), Existing: existing, Index: index}, err
-		})
-}
-
-// redriveID parses the ID that a caller has chosen, or chooses one.
-func redriveID(text string) (fsm.JobID, error) {
-	if text == "" {
-		return fsm.JobID(ulid.Make()), nil
-	}
-	return convert.ParseJobID(text)
-}
-
-var _ = declare("StopRedrive", policy{
-	roles: authz.Operate, scope: authz.Namespace, audit: true, queues: stopRedriveQueues,
-})
-
-func (s *server) StopRedrive(ctx context.Context, req *apiv1.StopRedriveRequest) (*apiv1.StopRedriveResponse, error) {
-	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.StopRedrive,
-		func(ctx context.Context, eng *engine.Engine, q *apiv1.StopRedriveRequest) (*apiv1.StopRedriveResponse, error) {
-			id, err := convert.ParseJobID(q.GetId())
-			if err != nil {
-				return nil, err
-			}
-			ns, err := convert.ParseNamespace(q.GetNamespace())
-			if err != nil {
-				return nil, err
-			}
-			ended, index, err := eng.StopRedrive(ctx, ns, id)
-			return &apiv1.StopRedriveResponse{Index: index, Ended: ended}, err
-		})
-}
-
-var _ = declare("ListRedrives", policy{roles: authz.Read, scope: authz.Namespace})
-
-func (s *server) ListRedrives(
-	ctx context.Context, req *apiv1.ListRedrivesRequest,
-) (*apiv1.ListRedrivesResponse, error) {
-	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListRedrives, listRedrives)
-}
-
-func listRedrives(v *fsm.View, q *apiv1.ListRedrivesRequest) (*apiv1.ListRedrivesResponse, error) {
-	ns, err := convert.ParseNamespace(q.GetNamespace())
-	if err != nil {
-		return nil, err
-	}
-	all, err := v.Redrives(ns)
-	if err != nil {
-		return nil, err
-	}
-	res := &apiv1.ListRedrivesResponse{Index: v.Index()}
-	for _, r := range all {
-		res.Redrives = append(res.Redrives,
-			&apiv1.Redrive{Id: r.ID.String(), State: r.State.String(), Filter: convert.DeadFilter(r.Start.GetFilter()),
-				Jobs: r.Start.GetJobs(), PeriodMs: r.Start.GetPeriodMs(), Discard: r.Start.GetDiscard(), Reason: r.Start.GetReason(),
-				StartedMs: r.StartedMS, EndedMs: r.EndedMS, Done: r.Done, Refused: r.Refused, Refusal: wording.Text(r.Refusal),
-				TopLevel: r.Start.GetTopLevel()})
-	}
-	return res, nil
-}
-
 var _ = declare("DiscardJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: singleJob})
 
 func (s *server) DiscardJob(ctx context.Context, req *apiv1.DiscardJobRequest) (*apiv1.DiscardJobResponse, error) {
@@ -185,6 +99,9 @@ func (s *server) DiscardJob(ctx context.Context, req *apiv1.DiscardJobRequest) (
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DiscardJobRequest) (*apiv1.DiscardJobResponse, error) {
 			id, err := s.jobIn(q.GetId(), q.GetNamespace())
 			if err != nil {
+				return nil, err
+			}
+			if err := s.requireForce(q.GetForce(), fsmpb.Bulk_DELETE, id); err != nil {
 				return nil, err
 			}
 			c := &fsmpb.DiscardJob{Job: id[:], Reason: q.GetReason()}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
 	"github.com/fanfold/fanfold/cluster/internal/api/convert"
+	"github.com/fanfold/fanfold/cluster/internal/bulk"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -31,10 +32,23 @@ func (s *server) CancelJob(ctx context.Context, req *apiv1.CancelJobRequest) (*a
 					return nil, err
 				}
 			}
+			if err := s.requireForce(q.GetForce(), fsmpb.Bulk_CANCEL, id); err != nil {
+				return nil, err
+			}
 			c := &fsmpb.CancelJob{Job: id[:], Reason: q.GetReason(), NoCompensation: q.GetNoCompensation()}
 			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_CancelJob{CancelJob: c}})
 			return &apiv1.CancelJobResponse{State: a.State.String(), Index: index}, err
 		})
+}
+
+// requireForce rejects a cancellation or deletion that reaches beyond its job, unless it is forced.
+func (s *server) requireForce(isForced bool, action fsmpb.Bulk_Action, id fsm.JobID) error {
+	if isForced {
+		return nil
+	}
+	v := s.host.Machine().View()
+	defer v.Close()
+	return bulk.RefuseJob(v, action, id)
 }
 
 var _ = declare("RetryJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: singleJob})
@@ -94,6 +108,9 @@ func (s *server) PurgeJob(ctx context.Context, req *apiv1.PurgeJobRequest) (*api
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PurgeJobRequest) (*apiv1.PurgeJobResponse, error) {
 			id, err := s.jobIn(q.GetId(), q.GetNamespace())
 			if err != nil {
+				return nil, err
+			}
+			if err := s.requireForce(q.GetForce(), fsmpb.Bulk_DELETE, id); err != nil {
 				return nil, err
 			}
 			c := &fsmpb.PurgeJob{Job: id[:]}

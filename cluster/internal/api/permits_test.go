@@ -126,9 +126,7 @@ var calls = map[string]struct {
 	"ListAttempts":       {"read submit operate", codeNotFound, 0},
 	"ListDead":           {"read submit operate", authz.CodeForbidden, 0},
 	"ListDeadGroups":     {"read submit operate", authz.CodeForbidden, 0},
-	"StartRedrive":       {"operate", authz.CodeForbidden, audited},
 	"StopRedrive":        {"operate", codeNotFound, audited},
-	"ListRedrives":       {"read submit operate", authz.CodeForbidden, 0},
 	"StartBulk":          {"operate", authz.CodeForbidden, audited},
 	"PreviewBulk":        {"read submit operate", authz.CodeForbidden, 0},
 	"ListBulks":          {"read submit operate", authz.CodeForbidden, 0},
@@ -182,11 +180,13 @@ func TestPermits_EveryCallHasARow(t *testing.T) {
 	}
 	w := newServerWorld(t)
 	w.tokens("root", fsm.RoleAdmin, nil, nil)
-	theirs := w.submitAs("root", "theirs") // the id of a job, a batch and a redrive
+	theirs := w.submitAs("root", "theirs") // the id of a job, a batch and a bulk operation
 	root := clientAs(w.leader.url, "root")
 	_, batch := root.CreateBatch(t.Context(), &apiv1.CreateBatchRequest{Id: theirs, Namespace: "theirs"})
-	_, redrive := root.StartRedrive(t.Context(), &apiv1.StartRedriveRequest{Id: theirs, Namespace: "theirs"})
-	if err := errors.Join(batch, redrive); err != nil {
+	_, bulk := root.StartBulk(t.Context(), &apiv1.StartBulkRequest{
+		Id: theirs, Namespace: "theirs", Operation: &apiv1.BulkOperation{Action: "RETRY", All: true},
+	})
+	if err := errors.Join(batch, bulk); err != nil {
 		t.Fatal(err)
 	}
 	clients := map[fsm.Role]map[string]apiv1connect.FanfoldClient{}
@@ -294,7 +294,7 @@ func requestIn(m protoreflect.MethodDescriptor, namespace, id string) proto.Mess
 	if err != nil {
 		panic(err)
 	}
-	if slices.Contains([]protoreflect.Name{"CreateBatch", "StartRedrive", "StartBulk", "TriggerSchedule"}, m.Name()) {
+	if slices.Contains([]protoreflect.Name{"CreateBatch", "StartBulk", "TriggerSchedule"}, m.Name()) {
 		id = "" // their IDs name what they create
 	}
 	out := of.New()

@@ -120,7 +120,6 @@ func TestScope_IsCheckedOnEveryEffect(t *testing.T) {
 			&apiv1.UndrainQueueRequest{Name: name}, &apiv1.PurgeQueueRequest{Name: name},
 			&apiv1.DeleteQueueRequest{Name: name},
 			resume, &apiv1.StopRedriveRequest{Id: resume.GetId()},
-			&apiv1.StartRedriveRequest{Filter: &apiv1.DeadFilter{Queue: queue}},
 		)
 		for _, q := range requests {
 			covered = append(covered, methodOf(q))

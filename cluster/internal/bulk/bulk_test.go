@@ -150,9 +150,6 @@ func TestBulk_StopsAndKeepsToItsPreview(t *testing.T) {
 		s.apply(op("CANCEL", nil), 11, 0)
 		s.apply(op("DELETE", nil), 11, 0)
 		s.wantJobs("", 0)
-		if redrives := must(s.Client().Redrives(t.Context())); len(redrives) > 0 {
-			t.Errorf("an older client would take these for retries of dead jobs: %v", redrives)
-		}
 	})
 }
 

@@ -35,6 +35,7 @@ type effects struct {
 	*Selection
 	res    *apiv1.BulkEffects
 	counts map[effectKey]*apiv1.BulkCount
+	reject func(why string)
 
 	reads     uint64                // of relatives, in all pages
 	readLimit uint64                // of the current walk
@@ -172,15 +173,6 @@ func (e *effects) eachChild(c fsm.Candidate, s share, f func(child fsm.Candidate
 	})
 }
 
-// selects reports whether a relative is selected in its own right, unless it follows an ancestor.
-func (e *effects) selects(c fsm.Candidate) bool {
-	if !e.matches(c) {
-		return false
-	}
-	selected := e.choose(c)
-	return selected != nil && selected.Rejection == ""
-}
-
 // noteEnd accounts for a job that is canceled, fails, or is compensated by its parent.
 func (e *effects) noteEnd(c fsm.Candidate, s share) {
 	if c.Compensates() {
@@ -209,7 +201,7 @@ func (e *effects) cancelBelow(c fsm.Candidate, s share) (losesChild bool) {
 		case detached && unfinished && !s.ifParentFails:
 			e.note(statusview.JobNotReached, child, s)
 		case detached:
-		case unfinished || (child.State() == fsm.JobSuccess && !child.Committed()):
+		case endsWithParent(child):
 			e.noteEnd(child, s)
 			if child.MayHaveChildren() && e.cancelBelow(child, s) && s.ifParentFails {
 				losesChild = true
@@ -268,6 +260,7 @@ func (e *effects) applyBelow(c fsm.Candidate, s share, included bool) {
 		switch {
 		case !reached && e.selects(child):
 			return
+		case reached && e.staysAtBreakpoint(child, s):
 		case reached && e.applies(child):
 			e.note(statusview.JobReached, child, s)
 			if deletes {
@@ -282,13 +275,29 @@ func (e *effects) applyBelow(c fsm.Candidate, s share, included bool) {
 	})
 }
 
+// staysAtBreakpoint accounts for a job that a bulk resume meets at a breakpoint, and reports whether
+// the entry will reject it.
+func (e *effects) staysAtBreakpoint(c fsm.Candidate, s share) bool {
+	if e.Action != fsmpb.Bulk_RESUME || e.named != nil {
+		return false
+	}
+	switch why := c.AtBreakpoint(); {
+	case why == "":
+	case e.force:
+		e.note(statusview.Breakpoint, c, s)
+	default:
+		e.reject(why)
+		return true
+	}
+	return false
+}
+
 // noteDeletion accounts for a job that is deleted.
 func (e *effects) noteDeletion(c fsm.Candidate, s share) {
 	if by, ok := c.CompensationJob(); ok && !e.selects(by) { // it has copies of the inputs
 		e.note(statusview.JobNotReached, by, s)
 	}
-	stuck := c.Compensates() && c.State() != fsm.JobSuccess
-	if stuck || c.OwedCompensation() {
+	if abandonment(c) != "" {
 		e.note(statusview.Abandoned, c, s)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/fanfold/fanfold/cluster/internal/bulkwarning"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -18,11 +18,10 @@ const maxNamedJobs = 1000
 // page collects one response of a preview.
 type page struct {
 	*Selection
-	view      *fsm.View
-	res       *apiv1.PreviewBulkResponse
-	counts    map[string]*apiv1.BulkCount
-	effects   *effects
-	keepsKeys bool // the cluster has fsm.VersionCancelKeys
+	view    *fsm.View
+	res     *apiv1.PreviewBulkResponse
+	counts  map[string]*apiv1.BulkCount
+	effects *effects
 }
 
 // Preview answers one page of a dry run.
@@ -33,6 +32,7 @@ func Preview(
 	if err != nil {
 		return nil, err
 	}
+	s.isDryRun = true
 	if s.cutoffMS == 0 {
 		s.cutoffMS = v.NowMS()
 	}
@@ -41,11 +41,12 @@ func Preview(
 	s.countsSkipped = !q.GetOperation().GetFilter().GetWaiting() && !s.query.ReadsInputs()
 	p := page{
 		Selection: s, res: &apiv1.PreviewBulkResponse{Cutoff: s.cutoffMS}, counts: map[string]*apiv1.BulkCount{},
-		view: v, keepsKeys: m.Version() >= fsm.VersionCancelKeys,
+		view: v,
 	}
 	if p.effects, err = newEffects(s, q.GetCounted()); err != nil {
 		return nil, err
 	}
+	p.effects.reject = p.reject
 	if s.named != nil {
 		err = p.addNamed(v)
 	} else {
@@ -62,13 +63,16 @@ func parsePreview(m *fsm.Machine, namespace string, q *apiv1.PreviewBulkRequest)
 		return Parse(m, namespace, op)
 	case len(q.GetJobs()) > maxNamedJobs:
 		return nil, invalid("a preview names at most %d jobs", maxNamedJobs)
-	case op.GetFilter() != nil || op.GetAll() || op.GetDescendants():
-		return nil, invalid("a preview that names its jobs takes only an action")
+	case op.GetFilter() != nil || op.GetAll() || op.GetDescendants() || op.GetTopLevel():
+		return nil, invalid("a preview that names its jobs takes no filter")
 	}
-	s, err := Parse(m, namespace, &apiv1.BulkOperation{Action: op.GetAction(), All: true})
+	s, err := Parse(m, namespace, &apiv1.BulkOperation{
+		Action: op.GetAction(), All: true, Force: op.GetForce(), Answers: op.GetAnswers(),
+	})
 	if err != nil {
 		return nil, err
 	}
+	s.descendants = false // a call pauses or resumes only its own job
 	s.named = map[fsm.JobID]bool{}
 	for _, text := range q.GetJobs() {
 		id, err := fsm.ParseJobID(text)
@@ -101,7 +105,7 @@ func (p page) addNamed(v *fsm.View) error {
 	jobs := v.Summarizer()
 	for id := range p.named {
 		_, err := jobs.Test(id, func(c fsm.Candidate) bool {
-			return c.Fits(&p.query.Stored) && !p.followsAncestor(c) && p.add(c, p.choose(c))
+			return c.Fits(&p.query.Stored) && !p.followsAncestor(c) && p.add(c, p.propose(c))
 		})
 		if err != nil && !errors.Is(err, fsm.ErrNotFound) {
 			return err
@@ -117,20 +121,14 @@ func (p page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
 		p.res.Skipped++
 		return true
 	case selected.Rejection != "":
-		p.res.Rejected++
-		p.res.LastRejection = selected.Rejection
+		p.reject(selected.Rejection)
 		return true
 	case p.Action == fsmpb.Bulk_RETRY && p.rejectsRetry(c):
-		// The operation may reach the job after its compensation has finished.
-		if warning := c.RetryWarning(nil); warning != "" {
-			p.warn(c, bulkwarning.IfCompensated+warning)
-		}
 		return true
-	case p.Action == fsmpb.Bulk_DELETE && c.KeptForParent(p.effects.selects):
-		p.res.Rejected++
-		p.res.LastRejection = fmt.Sprintf("job %s is a child of job %s, which may still compensate it",
-			c.ID, c.ParentID())
+	case p.Action == fsmpb.Bulk_DELETE && c.KeptForParent(p.selects):
+		p.reject(fmt.Sprintf("job %s is a child of job %s, which may still compensate it", c.ID, c.ParentID()))
 		return true
+	case p.effects.staysAtBreakpoint(c, share{weight: 1}):
 	case !p.applies(c): // only its descendants change
 	case p.counts[workflow] == nil:
 		p.counts[workflow] = &apiv1.BulkCount{Workflow: workflow, Jobs: 1, Example: c.ID.String()}
@@ -144,6 +142,15 @@ func (p page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
 	return true
 }
 
+// reject counts and lists a job that the operation will skip.
+func (p page) reject(why string) {
+	p.res.Rejected++
+	p.res.LastRejection = strings.ToValidUTF8(why, "\uFFFD")
+	if len(p.res.Rejections) < statusview.MaxRejections {
+		p.res.Rejections = append(p.res.Rejections, p.res.LastRejection)
+	}
+}
+
 // rejectsRetry counts a job whose compensation is stuck, and reports whether it has. Other
 // obstacles do not count, because they may pass, and the operation waits for some of them.
 func (p page) rejectsRetry(c fsm.Candidate) bool {
@@ -152,8 +159,7 @@ func (p page) rejectsRetry(c fsm.Candidate) bool {
 	}
 	r := p.view.MayRetry(c.ID)
 	if r != nil {
-		p.res.Rejected++
-		p.res.LastRejection = wording.Text(r.Message)
+		p.reject(wording.Text(r.Message))
 	}
 	return r != nil
 }
@@ -172,20 +178,17 @@ func (p page) warn(c fsm.Candidate, warning string) {
 	}
 	p.res.Warned++
 	id := c.ID.String()
-	text := "job " + id + ": " + strings.TrimPrefix(warning, "job "+id+" was ")
-	p.res.LastWarning = bulkwarning.Combine(p.res.LastWarning, text, p.Action == fsmpb.Bulk_RETRY)
+	p.res.LastWarning = "job " + id + ": " + strings.TrimPrefix(warning, "job "+id+" was ")
 }
 
 // warning returns what the effects do not say about a selected job, or "".
 func (p page) warning(c fsm.Candidate, selected *fsmpb.BulkJob, passesKey bool) string {
 	switch {
-	case p.Action == fsmpb.Bulk_RETRY, p.Action == fsmpb.Bulk_REWIND:
+	case p.reruns():
 		return c.RetryWarning(selected.From)
-	case passesKey && p.named == nil && !p.keepsKeys:
+	case passesKey && p.named == nil && p.version < fsm.VersionCancelKeys:
 		return "until the cluster's upgrade is finished, jobs that wait for its key may run before they are " +
 			"canceled: pause them first"
-	case p.Action == fsmpb.Bulk_CANCEL && p.query.Elsewhere(c):
-		return "it has passed that queue or task, or has not reached it; --waiting leaves such jobs out"
 	case p.Action == fsmpb.Bulk_DELETE && c.MayHaveFormerChildren():
 		return "child jobs of its earlier runs are neither counted nor deleted; --part-of selects them"
 	}

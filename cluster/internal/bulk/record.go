@@ -29,6 +29,7 @@ func Command(m *fsm.Machine, id fsm.JobID, namespace string, q *apiv1.StartBulkR
 		Id: id[:], Namespace: namespace, Jobs: q.GetJobs(), PeriodMs: q.GetPeriodMs(), Reason: q.GetReason(),
 		Bulk: &fsmpb.Bulk{
 			Action: s.Action, CutoffMs: op.GetCutoff(), Resend: op.GetResend(), Descendants: s.descendants,
+			Answers: s.answers, Force: s.force,
 		},
 	}
 	if c.Reason == "" && s.Action == fsmpb.Bulk_CANCEL {

@@ -100,6 +100,7 @@ func (r runner) nextBatch(op fsm.BulkView) (*fsmpb.AdvanceBulk, error) {
 		return nil, err
 	}
 	s.cutoffMS = op.CutoffMS
+	s.descendants = op.Start.GetBulk().GetDescendants() // in 0.9, a pause had them only on request
 	v := r.machine.View()
 	defer v.Close()
 	batch := &fsmpb.AdvanceBulk{Id: op.ID[:], Advances: op.Advances}

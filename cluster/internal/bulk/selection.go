@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/internal/api/convert"
 	"github.com/fanfold/fanfold/cluster/internal/inputmatch"
 	"github.com/fanfold/fanfold/cluster/internal/jobindex"
 	"github.com/fanfold/fanfold/fsm"
@@ -36,11 +37,18 @@ type Selection struct {
 	text        string // the search text in lower case
 	cutoffMS    int64
 	descendants bool
+	topLevel    bool
+	force       bool
+	answers     *fsmpb.Answers
+	isDryRun    bool
+	version     uint32             // of the cluster
 	named       map[fsm.JobID]bool // in a preview of calls for single jobs; replaces the filter
 	// countsSkipped makes a scan report even the successful jobs to which the action cannot apply.
 	countsSkipped bool
 	// unselected has the parents that the action does not reach, which many children ask about.
 	unselected map[fsm.JobID]bool
+	// bystanders has the results of bystander, by parent.
+	bystanders map[fsm.JobID]fsm.JobID
 	// unsearched counts the jobs that the scan has left out only because it cannot search their input.
 	unsearched    uint64
 	unsearchedJob string // the last of them
@@ -54,7 +62,8 @@ func invalid(format string, args ...any) error {
 func Parse(m *fsm.Machine, namespace string, op *apiv1.BulkOperation) (*Selection, error) {
 	s := &Selection{
 		Action: fsmpb.Bulk_Action(fsmpb.Bulk_Action_value[op.GetAction()]), from: op.GetFrom(), cutoffMS: op.GetCutoff(),
-		unselected: map[fsm.JobID]bool{},
+		topLevel: op.GetTopLevel(), force: op.GetForce(), version: m.Version(),
+		unselected: map[fsm.JobID]bool{}, bystanders: map[fsm.JobID]fsm.JobID{},
 	}
 	switch rewind := s.Action == fsmpb.Bulk_REWIND; {
 	case s.Action == fsmpb.Bulk_UNSPECIFIED:
@@ -64,20 +73,31 @@ func Parse(m *fsm.Machine, namespace string, op *apiv1.BulkOperation) (*Selectio
 		return nil, invalid("a rewind needs the journal entry to start from")
 	case !rewind && (s.from != "" || op.GetResend()):
 		return nil, invalid("from and resend are only for the action REWIND")
+	case s.topLevel && s.Action != fsmpb.Bulk_RETRY:
+		return nil, invalid("top_level is only for the action RETRY")
 	case op.GetCutoff() < 0:
 		return nil, invalid("invalid cutoff: use that of a preview")
 	case proto.Size(op) > maxOperationBytes:
 		return nil, invalid("a filter has at most %d bytes", maxOperationBytes)
 	}
-	// A cancellation and a retry reach the descendants anyway.
-	s.descendants = op.GetDescendants() && !s.spreads()
-	if s.descendants && !s.mayDescend() {
+	switch {
+	case s.Action == fsmpb.Bulk_PAUSE, s.Action == fsmpb.Bulk_RESUME:
+		s.descendants = true
+	case s.Action == fsmpb.Bulk_DELETE:
+		s.descendants = op.GetDescendants()
+	case op.GetDescendants() && !s.spreads():
 		return nil, invalid("the action %s cannot include descendants", s.Action)
 	}
 	if err := checkFilter(namespace, op.GetFilter()); err != nil {
 		return nil, err
 	}
 	var err error
+	if s.answers, err = convert.Answers(op.GetAnswers()); err != nil {
+		return nil, err
+	}
+	if s.answers != nil && !s.reruns() {
+		return nil, invalid("answers are only for the actions RETRY and REWIND")
+	}
 	if s.query, err = jobindex.ParseQuery(m, namespace, op.GetFilter()); err != nil {
 		return nil, err
 	}
@@ -93,9 +113,9 @@ func (s *Selection) spreads() bool {
 	return s.Action == fsmpb.Bulk_CANCEL || s.Action == fsmpb.Bulk_RETRY
 }
 
-// mayDescend reports whether the action can be extended to descendants.
-func (s *Selection) mayDescend() bool {
-	return s.Action == fsmpb.Bulk_PAUSE || s.Action == fsmpb.Bulk_RESUME || s.Action == fsmpb.Bulk_DELETE
+// reruns reports whether the action runs steps again.
+func (s *Selection) reruns() bool {
+	return s.Action == fsmpb.Bulk_RETRY || s.Action == fsmpb.Bulk_REWIND
 }
 
 // checkFilter rejects what a list tolerates, but would make an operation select more than was meant.
@@ -131,6 +151,12 @@ func (s *Selection) scan(
 	began := time.Now()
 	scanned := 0
 	scan := s.query.JobScan()
+	if s.topLevel { // the filter may match only a descendant
+		scan = fsm.JobScan{
+			Filter: fsm.JobFilter{Namespace: s.query.Namespace},
+			States: []fsm.JobState{fsm.JobFailure, fsm.JobCanceled},
+		}
+	}
 	needsSuccesses := s.countsSkipped || s.Action == fsmpb.Bulk_DELETE
 	if scan.States == nil && s.query.State == 0 && !needsSuccesses {
 		// Most stored jobs have succeeded, and no other action applies to those.
@@ -149,7 +175,7 @@ func (s *Selection) scan(
 			s.unsearched++
 			s.unsearchedJob = c.ID.String()
 		}
-		declined = verdict == inputmatch.Yes && !s.followsAncestor(c) && !f(c, s.choose(c))
+		declined = verdict == inputmatch.Yes && !s.followsAncestor(c) && !f(c, s.propose(c))
 		if !declined {
 			after = c.ID
 		}
@@ -168,13 +194,49 @@ func (s *Selection) matches(c fsm.Candidate) bool {
 	return s.test(c) == inputmatch.Yes
 }
 
-// test applies the filter.
+// test decides whether the operation is meant for a job.
 func (s *Selection) test(c fsm.Candidate) inputmatch.Verdict {
+	if !s.topLevel {
+		return s.testFilter(c)
+	}
+	if c.After(s.cutoffMS) || c.RetryRoot() != c.ID {
+		return inputmatch.No
+	}
+	verdict := s.testFilter(c)
+	if verdict != inputmatch.Yes && s.resumesMatch(c.ID, c) {
+		return inputmatch.Yes
+	}
+	return verdict
+}
+
+// resumesMatch reports whether the retry of root would resume a descendant of c that the filter selects.
+func (s *Selection) resumesMatch(root fsm.JobID, c fsm.Candidate) bool {
+	return anyChild(c, func(child fsm.Candidate) bool {
+		if child.State() == fsm.JobSuccess {
+			return false
+		}
+		isMatch := s.applies(child) && s.testFilter(child) == inputmatch.Yes && child.RetryRoot() == root
+		return isMatch || s.resumesMatch(root, child)
+	})
+}
+
+// anyChild reports whether f is true for an attached child of c.
+func anyChild(c fsm.Candidate, f func(child fsm.Candidate) bool) (found bool) {
+	c.Children(func(ids []fsm.JobID, detached bool) {
+		found = found || (!detached && slices.ContainsFunc(ids, func(id fsm.JobID) bool {
+			child, ok := c.Child(id)
+			return ok && f(child)
+		}))
+	})
+	return found
+}
+
+func (s *Selection) testFilter(c fsm.Candidate) inputmatch.Verdict {
 	if c.After(s.cutoffMS) {
 		return inputmatch.No
 	}
 	verdict := s.query.Test(c)
-	if verdict != inputmatch.No && s.cutsAttribute(c) {
+	if verdict != inputmatch.No && (s.cutsAttribute(c) || s.query.Elsewhere(c)) {
 		return inputmatch.No
 	}
 	return verdict
@@ -223,7 +285,7 @@ func (s *Selection) startsAt(c fsm.Candidate) bool {
 func (s *Selection) applies(c fsm.Candidate) bool {
 	state := c.State()
 	// Somebody has decided against a canceled job, so it runs again only if the filter names it.
-	namesCanceled := s.query.State == fsm.JobCanceled || s.named != nil
+	namesCanceled := s.named != nil || s.query.State == fsm.JobCanceled
 	retryable := state == fsm.JobFailure || (state == fsm.JobCanceled && namesCanceled)
 	switch s.Action {
 	case fsmpb.Bulk_CANCEL:
@@ -250,13 +312,15 @@ func (s *Selection) choose(c fsm.Candidate) *fsmpb.BulkJob {
 	if !s.startsAt(c) {
 		return nil
 	}
+	if s.named != nil { // a call for one job has none of the safeguards below
+		return c.Selected(nil)
+	}
 	selected := c.Selected(s.query.IdleStep(c))
 	replaced := false
-	if s.named == nil && (s.Action == fsmpb.Bulk_RETRY || s.Action == fsmpb.Bulk_REWIND) {
+	if s.reruns() {
 		replaced, selected.Rejection = c.Replaced()
 	}
 	switch {
-	case s.named != nil: // a call for one job has none of these safeguards
 	case replaced:
 		return nil
 	case selected.Rejection != "":
@@ -270,12 +334,22 @@ func (s *Selection) choose(c fsm.Candidate) *fsmpb.BulkJob {
 		}
 	case s.Action == fsmpb.Bulk_CANCEL && inCompensation(c):
 		// Otherwise, repeating a cancellation would abort the refunds that the first one has started.
-		selected.Rejection = fmt.Sprintf("job %s compensates another job: to stop that, cancel it by its ID", c.ID)
+		selected.Rejection = fmt.Sprintf(
+			"job %s compensates another job: to stop that, cancel it by its ID, with --force", c.ID)
 	case s.Action == fsmpb.Bulk_DELETE && c.FamilyActive():
 		selected.Rejection = fmt.Sprintf(
 			"job %s is being compensated, or is part of a job that has not finished: delete it later", c.ID)
 	}
 	return selected
+}
+
+// selects reports whether a relative is selected in its own right, unless it follows an ancestor.
+func (s *Selection) selects(c fsm.Candidate) bool {
+	if !s.matches(c) {
+		return false
+	}
+	selected := s.choose(c)
+	return selected != nil && selected.Rejection == ""
 }
 
 func inCompensation(c fsm.Candidate) bool {

@@ -19,7 +19,7 @@ const maxFormBytes = 1 << 20 // a task's input may have 256 KiB, and form encodi
 const actionReason = "manually, from the dashboard"
 
 // action handles a submitted form. It returns the page to redirect to, or "" for the page that has
-// the form. The form carries a name (of a job, queue, schedule, or group of dead jobs) and a
+// the form. The form carries a name (of a job, queue, schedule, or bulk operation) and a
 // namespace.
 type action func(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (to string, err error)
 
@@ -31,12 +31,13 @@ func on[Q, R any](f func(apiv1connect.FanfoldHandler, context.Context, *Q) (*R, 
 	}
 }
 
-// actions maps the value of a form's "do" field to its handler.
+// actions maps the value of a form's "do" field to its handler. A cancellation or deletion is forced,
+// because the user has by then accepted each of its consequences; see checkAccepted.
 var actions = map[string]action{
 	"task.run":     runTask,
 	"workflow.run": runWorkflow,
 	"job.cancel": on(apiv1connect.FanfoldHandler.CancelJob, func(ns, name string) *apiv1.CancelJobRequest {
-		return &apiv1.CancelJobRequest{Id: name, Namespace: ns, Reason: actionReason}
+		return &apiv1.CancelJobRequest{Id: name, Namespace: ns, Reason: actionReason, Force: true}
 	}),
 	"job.retry": retryJob,
 	"job.now": on(apiv1connect.FanfoldHandler.RetryNow, func(ns, name string) *apiv1.RetryNowRequest {
@@ -62,22 +63,13 @@ var actions = map[string]action{
 	"job.fork":   forkJob,
 	"jobs.roll":  rollJobs,
 	"job.delete": on(apiv1connect.FanfoldHandler.PurgeJob, func(ns, name string) *apiv1.PurgeJobRequest {
-		return &apiv1.PurgeJobRequest{Id: name, Namespace: ns}
+		return &apiv1.PurgeJobRequest{Id: name, Namespace: ns, Force: true}
 	}),
 	"job.move":   moveJob,
 	"map.set":    setMap,
 	"job.signal": sendSignal,
 	"dead.stop": on(apiv1connect.FanfoldHandler.StopRedrive, func(ns, name string) *apiv1.StopRedriveRequest {
 		return &apiv1.StopRedriveRequest{Id: name, Namespace: ns}
-	}),
-	"dead.retry": on(apiv1connect.FanfoldHandler.StartRedrive, func(ns, name string) *apiv1.StartRedriveRequest {
-		return &apiv1.StartRedriveRequest{Namespace: ns, Filter: &apiv1.DeadFilter{Fingerprint: name}, Reason: actionReason}
-	}),
-	"dead.retry-top-level": on(apiv1connect.FanfoldHandler.StartRedrive, func(ns, name string) *apiv1.StartRedriveRequest {
-		return &apiv1.StartRedriveRequest{Namespace: ns, Filter: &apiv1.DeadFilter{Fingerprint: name}, Reason: actionReason, TopLevel: true}
-	}),
-	"dead.discard": on(apiv1connect.FanfoldHandler.StartRedrive, func(ns, name string) *apiv1.StartRedriveRequest {
-		return &apiv1.StartRedriveRequest{Namespace: ns, Filter: &apiv1.DeadFilter{Fingerprint: name}, Reason: actionReason, Discard: true}
 	}),
 	"queue.pause": on(apiv1connect.FanfoldHandler.PauseQueue, func(ns, name string) *apiv1.PauseQueueRequest {
 		return &apiv1.PauseQueueRequest{Name: &apiv1.QueueName{Namespace: ns, Queue: name}}

@@ -22,6 +22,9 @@ import (
 // bulkCountTimeout limits the search for the jobs of a filter. It must end before the page does.
 const bulkCountTimeout = pageTimeout - time.Second
 
+// maxListedRejections limits the list on the confirmation page.
+const maxListedRejections = 20
+
 var errPageExpired = notFound("the page has expired: go back and reload it")
 
 // bulkAction is an action on many jobs, with a description of its effect and the states to which it
@@ -98,6 +101,7 @@ type bulkView struct {
 
 	Descendants      bool
 	OfferDescendants bool
+	TopLevel         bool
 }
 
 // bulk shows the confirmation for an action on selected rows or on a whole filter, with the number
@@ -110,7 +114,7 @@ func (d *dashboard) bulk(ctx context.Context, q url.Values, _ *pageState) (any, 
 	v := &bulkView{
 		filter: filterOf(q), Do: q.Get("do"), Button: b.Button, Becomes: b.Becomes, ID: ulid.Make().String(),
 		Selection: q.Has("selected"), From: q.Get("from"), Rate: defaultBulkRate,
-		Descendants: q.Get("descendants") != "",
+		Descendants: q.Get("descendants") != "", TopLevel: q.Get("top_level") != "",
 	}
 	if rate, err := strconv.Atoi(q.Get("rate")); err == nil && rate > 0 { // a link may propose a gentler one
 		v.Rate = min(rate, defaultBulkRate)
@@ -138,7 +142,8 @@ func describeFilter(q *apiv1.ListJobsRequest) string {
 	return bulk.Describe(q)
 }
 
-// operation returns the bulk operation for the filter in a query or form.
+// operation returns the bulk operation for the filter in a query or form. It has force, so that its
+// preview shows all consequences for the user to accept.
 func (b bulkAction) operation(q url.Values) (*apiv1.BulkOperation, error) {
 	f := filterOf(q)
 	if f.HasWords() {
@@ -151,13 +156,15 @@ func (b bulkAction) operation(q url.Values) (*apiv1.BulkOperation, error) {
 	request, err := f.request()
 	return &apiv1.BulkOperation{
 		Action: b.action, Filter: request, From: q.Get("from"), Descendants: q.Get("descendants") != "",
+		TopLevel: q.Get("top_level") != "", Force: true,
 	}, err
 }
 
 func (d *dashboard) countBulk(ctx context.Context, v *bulkView, op *apiv1.BulkOperation) error {
 	p, err := statusview.PreviewOperation(d.previewCall(ctx), v.Namespace, op)
 	v.Preview = *p
-	v.OfferDescendants = p.LeavesChildren() && !v.Descendants
+	v.Rejections = firstOf(p.Rejections, maxListedRejections).Rows
+	v.OfferDescendants = v.Do == "delete" && p.LeavesChildren() && !v.Descendants
 	if v.Partial = errors.Is(err, errCountTimeout); v.Partial {
 		return nil
 	}
@@ -213,12 +220,13 @@ func (d *dashboard) applyBulk(ctx context.Context, form url.Values) (string, err
 	if err := checkConfirmed(p, form); err != nil {
 		return "", err
 	}
+	op.Force = p.NeedsForce()                                      // otherwise, nobody has accepted what may come up while it runs
 	expected, _ := strconv.ParseUint(form.Get("expected"), 10, 64) // absent if the count was partial
 	_, err = call(ctx, d.api.StartBulk, &apiv1.StartBulkRequest{
 		Id: form.Get("name"), Namespace: f.Namespace, Operation: op, Jobs: uint32(rate), PeriodMs: 1000,
 		Reason: actionReason + ", in bulk operation " + form.Get("name"), Expected: expected,
 	})
-	if connect.CodeOf(err) == connect.CodePermissionDenied && b.each != nil && !op.Descendants {
+	if connect.CodeOf(err) == connect.CodePermissionDenied && b.each != nil && !op.Descendants && !op.TopLevel {
 		return f.Address("jobs"), d.applyDirectly(ctx, b, form, rate, expected)
 	}
 	return address("bulks", "namespace", f.Namespace), err

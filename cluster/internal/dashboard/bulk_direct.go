@@ -42,8 +42,9 @@ func (d *dashboard) applyDirectly(ctx context.Context, b bulkAction, form url.Va
 		return err
 	case rate < min(found, defaultBulkRate):
 		return errors.New("you may not start a bulk operation, which a lower rate needs: leave the rate unchanged")
-	case f.Text != "" && expected > 0 && found > expected:
-		// A list finds the text customer=42 in customer=420, which the count has left out.
+	case f.Text+f.Queue+f.Task != "" && expected > 0 && found > expected:
+		// A list finds the text customer=42 in customer=420, and jobs that have passed a queue or task.
+		// The count has left those out.
 		return fmt.Errorf("the search finds %d jobs, but you have confirmed %d: narrow it", found, expected)
 	}
 	// The page has previewed a bulk operation, which spares compensations. These calls do not.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/statusview"
-	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 var errCountTimeout = errors.New("there are too many jobs to count")
@@ -90,16 +89,6 @@ func (d *dashboard) confirmationFor(ctx context.Context, form url.Values) (page 
 	case do != "":
 		p = d.previewJobs(ctx, bulks[do], f.Namespace, form.Get("name"))
 		page = f.Address("bulk", "do", do, "selected", "1", "job", form.Get("name"))
-	case form.Get("do") == "dead.discard":
-		group := &apiv1.ListJobsRequest{State: "FAILURE", Fingerprint: form.Get("name")}
-		op := &apiv1.BulkOperation{Action: "DELETE", Filter: group}
-		var err error
-		p, err = statusview.PreviewOperation(d.previewCall(ctx), f.Namespace, op)
-		// Unlike that page, the button needs no finished upgrade.
-		if len(p.Effects) == 0 && !errors.Is(err, errCountTimeout) {
-			return ""
-		}
-		page = f.Address("bulk", "do", "delete", "state", group.State, "fingerprint", group.Fingerprint)
 	case listedActions[form.Get("do")].preview != nil:
 		p = d.previewListed(ctx, form)
 		page = f.Address("consequences", "do", form.Get("do"), "name", form.Get("name"), "back", form.Get("back"))

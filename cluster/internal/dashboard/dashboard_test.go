@@ -135,10 +135,6 @@ func (n *node) ReadValue(_ context.Context, r *apiv1.ReadValueRequest, to *conne
 	return nil
 }
 
-func (n *node) ListRedrives(context.Context, *apiv1.ListRedrivesRequest) (*apiv1.ListRedrivesResponse, error) {
-	return answer(&apiv1.ListRedrivesResponse{Redrives: []*apiv1.Redrive{{Id: id, State: "RUNNING", Reason: evil, Refusal: evil}}})
-}
-
 func (n *node) GetQueue(context.Context, *apiv1.GetQueueRequest) (*apiv1.GetQueueResponse, error) {
 	jobs := &apiv1.QueueJobs{Unfinished: &apiv1.JobTally{Jobs: 7}, Success: &apiv1.JobTally{}, Failure: &apiv1.JobTally{}, Canceled: &apiv1.JobTally{}}
 	return answer(&apiv1.GetQueueResponse{Queue: &apiv1.Queue{
@@ -287,14 +283,6 @@ func (n *node) PurgeJob(context.Context, *apiv1.PurgeJobRequest) (*apiv1.PurgeJo
 	return answer(&apiv1.PurgeJobResponse{})
 }
 
-func (n *node) StartRedrive(_ context.Context, r *apiv1.StartRedriveRequest) (*apiv1.StartRedriveResponse, error) {
-	if r.GetFilter().GetFingerprint() == "" {
-		n.done = append(n.done, "everything")
-	}
-	n.done = append(n.done, "redrive "+r.GetFilter().GetFingerprint())
-	return answer(&apiv1.StartRedriveResponse{})
-}
-
 func serve(t *testing.T) (*node, string) {
 	t.Helper()
 	n := &node{leader: "n1"}
@@ -427,7 +415,7 @@ func TestActions_TakeTheTokenOfThePage(t *testing.T) {
 		"another site":     func(_ url.Values, h http.Header) { h.Set("Sec-Fetch-Site", "cross-site") },
 		"another origin":   func(_ url.Values, h http.Header) { h.Set("Origin", "http://elsewhere.example") },
 		"no such action":   func(f url.Values, _ http.Header) { f.Set("do", "queue.explode") },
-		"nothing is named": func(f url.Values, _ http.Header) { f.Set("do", "dead.discard"); f.Set("name", "") },
+		"nothing is named": func(f url.Values, _ http.Header) { f.Set("do", "dead.stop"); f.Set("name", "") },
 	} {
 		if status, _ := post(change); status < 400 || len(n.done) > 0 {
 			t.Errorf("%s: %d, %v", name, status, n.done)

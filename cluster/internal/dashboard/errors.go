@@ -65,7 +65,6 @@ type errorsView struct {
 	Retrying, Failed uint64
 	Partial          bool
 	Orders           []tab
-	Redrives         []*apiv1.Redrive
 }
 
 // errorGroups shows the retries and the dead-letter queue by error. A queue or a task in the query
@@ -84,15 +83,7 @@ func (d *dashboard) errorGroups(ctx context.Context, q url.Values, state *pageSt
 			return nil, err
 		}
 	}
-	redrives, err := call(ctx, d.api.ListRedrives,
-		&apiv1.ListRedrivesRequest{Namespace: f.Namespace, Consistency: stale})
-	if err != nil {
-		return nil, err
-	}
-	v := &errorsView{
-		filter: f, Partial: retries.GetPartial() || dead.GetPartial(),
-		Redrives: firstOf(redrives.GetRedrives(), maxRedrives).Rows,
-	}
+	v := &errorsView{filter: f, Partial: retries.GetPartial() || dead.GetPartial()}
 	groups := mergeErrors(dead.GetGroups(), retries.GetGroups())
 	for _, g := range groups {
 		v.Retrying += g.Retrying.GetCount()

@@ -196,7 +196,7 @@ func (d *dashboard) selection(ctx context.Context, v *jobView, state *pageState)
 	if n.Step == nil {
 		if n.Entry != nil {
 			s.Values = d.entryValues(ctx, n)
-			s.Rewinds = d.rewindOffers(ctx, n)
+			s.Rewinds = rewindOffers(n)
 		} else if n.Child != nil {
 			s.Values = d.jobValues(ctx, n.Child)
 		}

@@ -7,8 +7,6 @@ import (
 	"net/url"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -26,10 +24,6 @@ func changeInput(ctx context.Context, api apiv1connect.FanfoldHandler, form url.
 }
 
 func retryJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	// The job may have moved on since the page of the confirmation was shown.
-	if harm := rewindHarm(ctx, api, form.Get("namespace"), form.Get("name"), form.Get("entry")); harm != "" {
-		return "", connect.NewError(connect.CodeFailedPrecondition, errors.New("nothing was changed, because "+harm))
-	}
 	input, err := editedInput(form)
 	if err != nil {
 		return "", err
@@ -37,6 +31,7 @@ func retryJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Val
 	if input != nil || form.Has("no_effect") {
 		q := &apiv1.RetryJobWithInputRequest{
 			Id: form.Get("name"), Namespace: form.Get("namespace"), Input: input, NoEffect: form["no_effect"],
+			Answers: answersOf(form),
 		}
 		if input != nil {
 			q.Step = form.Get("step")
@@ -46,6 +41,7 @@ func retryJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Val
 	}
 	_, err = call(ctx, api.RetryJob, &apiv1.RetryJobRequest{
 		Id: form.Get("name"), Namespace: form.Get("namespace"), From: form.Get("entry"), Resend: form.Has("resend"),
+		Answers: answersOf(form),
 	})
 	return "", err
 }
@@ -58,7 +54,7 @@ func forkJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Valu
 	}
 	q := &apiv1.ForkJobRequest{
 		Id: form.Get("name"), Namespace: form.Get("namespace"), From: form.Get("from"), Input: input,
-		NewId: form.Get("new_id"), Replace: form.Has("replace"),
+		NewId: form.Get("new_id"), Answers: answersOf(form), Force: form.Has("force"),
 	}
 	res, err := call(ctx, api.ForkJob, q)
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
@@ -15,7 +14,6 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/jobtree"
 	"github.com/fanfold/fanfold/cluster/statusview"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 // rerunView is the confirmation of a retry or a fork.
@@ -26,7 +24,7 @@ type rerunView struct {
 	Plan              lines[statusview.RerunRow]
 	Partial           bool
 	Warnings, Signals []string
-	Unsafe            bool // a rewind that is not offered
+	Questions         []question
 	// Refusal says why there is no plan. The button stays: during a rolling upgrade a retry works
 	// before its dry run does.
 	Refusal string
@@ -40,6 +38,7 @@ type rerunView struct {
 	Steps    []string // to choose From
 	NewID    string   // so that a form that is sent twice starts one job
 	Replaces bool
+	Force    bool
 }
 
 // Previewed identifies what the user accepts by pressing the page's button.
@@ -50,7 +49,12 @@ func (v *rerunView) Previewed() string {
 			kept = append(kept, row.Step)
 		}
 	}
-	return digestOfText(fmt.Sprint(v.Job.GetFinishedMs(), v.From, v.Replaces, kept, v.Warnings))
+	var asked []string
+	for _, q := range v.Questions {
+		asked = append(asked, q.Step)
+		asked = append(asked, q.Keys...)
+	}
+	return digestOfText(fmt.Sprint(v.Job.GetFinishedMs(), v.From, v.Replaces, kept, v.Warnings, asked))
 }
 
 func (d *dashboard) retry(ctx context.Context, q url.Values, _ *pageState) (any, error) {
@@ -99,9 +103,10 @@ func (d *dashboard) forkPage(ctx context.Context, q, form url.Values) (*rerunVie
 		v.Steps = append(v.Steps, v.From)
 	}
 	v.NewID = cmp.Or(form.Get("new_id"), ulid.Make().String())
-	v.Replaces = shouldReplace(v.Job)
+	v.Replaces = retryable(v.Job) && v.Job.GetUndoOf() == ""
+	v.Force = form.Has("force")
 	return v, d.previewRerun(ctx, v, form, func(input *apiv1.Value) *apiv1.PreviewRerunRequest {
-		return &apiv1.PreviewRerunRequest{Fork: &apiv1.ForkPreview{From: v.From, Input: input}}
+		return &apiv1.PreviewRerunRequest{Fork: &apiv1.ForkPreview{From: v.From, Input: input, Force: v.Force}}
 	})
 }
 
@@ -120,12 +125,6 @@ func stoppedAt(j *apiv1.JobStatus) string {
 
 func retryable(j *apiv1.JobStatus) bool {
 	return j.GetState() == "FAILURE" || j.GetState() == "CANCELED"
-}
-
-// shouldReplace reports whether a fork of a job should mark it as replaced. The cluster rejects
-// that fork if the job already has the mark.
-func shouldReplace(j *apiv1.JobStatus) bool {
-	return retryable(j) && j.GetUndoOf() == ""
 }
 
 // maxRelatives limits a walk along a job's ancestors.
@@ -153,7 +152,8 @@ func (d *dashboard) newRerunView(ctx context.Context, q, form url.Values) (*reru
 	return v, nil
 }
 
-// previewRerun fills in the plan. request builds the dry run for the form's input, which may be nil.
+// previewRerun fills in the plan. request builds the dry run for the form's input, which may be nil. It
+// leaves out the answers, so that the page keeps showing the questions that they settle.
 func (d *dashboard) previewRerun(
 	ctx context.Context, v *rerunView, form url.Values, request func(*apiv1.Value) *apiv1.PreviewRerunRequest,
 ) error {
@@ -177,7 +177,7 @@ func (d *dashboard) previewRerun(
 	v.Partial = plan.GetPartial()
 	v.Warnings = plan.GetWarnings()
 	v.Signals = plan.GetSignals()
-	v.Unsafe = plan.GetUnsafeRewind()
+	v.Questions = questionsOf(plan.GetQuestions(), form)
 	return nil
 }
 
@@ -227,6 +227,9 @@ func (d *dashboard) confirmRerun(ctx context.Context, v *rerunView, form url.Val
 	case v.Refusal == "" && v.Previewed() != form.Get("previewed"):
 		v.Notice = "Nothing has happened yet, because the preview has changed. Check it, and press the button again."
 		return ""
+	case slices.ContainsFunc(v.Questions, func(q question) bool { return q.Chosen == "" }):
+		v.Notice = "Nothing has happened yet. Choose an answer for each step, and press the button again."
+		return ""
 	}
 	to, err := actions[form.Get("do")](ctx, d.api, form)
 	if err != nil {
@@ -236,33 +239,17 @@ func (d *dashboard) confirmRerun(ctx context.Context, v *rerunView, form url.Val
 	return cmp.Or(to, jobPage(v.Job.GetId()))
 }
 
-// rewindHarm returns what a rewind would repeat or drop, or "". If the dry run fails, the page of
-// the confirmation or the rewind itself reports that.
-func rewindHarm(ctx context.Context, api apiv1connect.FanfoldHandler, namespace, id, from string) string {
-	if from == "" {
-		return ""
-	}
-	plan, _ := call(ctx, api.PreviewRerun, &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace, RetryFrom: from})
-	if !plan.GetUnsafeRewind() {
-		return ""
-	}
-	return strings.Join(plan.GetWarnings(), "; ")
-}
-
-// rewindOffer is the button of a rewind, or with Harm the reason why there is none.
-type rewindOffer struct{ Label, From, Harm string }
+// rewindOffer is the button of a rewind.
+type rewindOffer struct{ Label, From string }
 
 // rewindOffers returns the rewinds that apply to a journal entry.
-func (d *dashboard) rewindOffers(ctx context.Context, n *jobtree.Node) (offers []rewindOffer) {
-	add := func(label, from string) {
-		harm := rewindHarm(ctx, d.api, n.Job.GetNamespace(), n.Job.GetId(), from)
-		offers = append(offers, rewindOffer{Label: label, From: from, Harm: harm})
-	}
+func rewindOffers(n *jobtree.Node) (offers []rewindOffer) {
 	if retryable(n.Job) || n.Parent.Step.GetState() == "RETRY" || n.Parent.Journal.GetHeld() != "" {
-		add("Retry from here", fmt.Sprintf("%s:%d", n.Parent.Step.GetName(), n.Entry.GetNumber()))
+		from := fmt.Sprintf("%s:%d", n.Parent.Step.GetName(), n.Entry.GetNumber())
+		offers = append(offers, rewindOffer{Label: "Retry from here", From: from})
 	}
 	if from := n.RewindAtEnd(); from != "" {
-		add("Retry after this entry", from)
+		offers = append(offers, rewindOffer{Label: "Retry after this entry", From: from})
 	}
 	return offers
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -20,16 +21,18 @@ import (
 // rerunNode answers dry runs with a plan that shows what it was asked.
 type rerunNode struct {
 	*node
-	refusal error
+	refusal   error
+	questions []*apiv1.Question
+	answers   *apiv1.Answers // of the latest action
 }
 
 func (n *rerunNode) PreviewRerun(_ context.Context, r *apiv1.PreviewRerunRequest) (*apiv1.PreviewRerunResponse, error) {
 	if n.refusal != nil {
 		return nil, n.refusal
 	}
-	if from := r.GetRetryFrom(); from != "" && r.GetFork() == nil {
+	if r.GetRetryFrom() != "" && r.GetFork() == nil {
 		return answer(&apiv1.PreviewRerunResponse{
-			Warnings: []string{"repeats " + evil}, Signals: []string{"approved " + evil}, UnsafeRewind: from == "charge",
+			Warnings: []string{"repeats " + evil}, Signals: []string{"approved " + evil}, Questions: n.questions,
 		})
 	}
 	steps := []*apiv1.RerunStep{{Name: "pay", Action: "KEEP", Reason: "it succeeded"}}
@@ -43,10 +46,16 @@ func (n *rerunNode) PreviewRerun(_ context.Context, r *apiv1.PreviewRerunRequest
 	default:
 		steps = append(steps, &apiv1.RerunStep{Name: fork.GetFrom(), Action: "RUN", Reason: "same input"})
 	}
-	return answer(&apiv1.PreviewRerunResponse{Steps: steps})
+	return answer(&apiv1.PreviewRerunResponse{Steps: steps, Questions: n.questions})
+}
+
+func (n *rerunNode) RetryJob(ctx context.Context, r *apiv1.RetryJobRequest) (*apiv1.RetryJobResponse, error) {
+	n.answers = r.GetAnswers()
+	return n.node.RetryJob(ctx, r)
 }
 
 func (n *rerunNode) ForkJob(_ context.Context, r *apiv1.ForkJobRequest) (*apiv1.ForkJobResponse, error) {
+	n.answers = r.GetAnswers()
 	n.done = append(n.done, "fork "+r.GetId()+" "+r.GetFrom()+" "+string(r.GetInput().GetInline()))
 	return answer(&apiv1.ForkJobResponse{Id: "NEW"})
 }
@@ -100,29 +109,38 @@ func TestRetry_ShowsThePlanBeforeItActs(t *testing.T) {
 	}
 }
 
-func TestRetry_OffersOnlyASafeRewind(t *testing.T) {
-	n, at := serveRerun(t)
-	page := "retry?id=" + id + "&from="
-	if form := confirmation(t, at+page+"charge"); form.Has("do") {
-		t.Errorf("the unsafe rewind has the form %v", form)
-	}
-	_, body := get(t, at+page+"charge")
-	for _, want := range []string{"repeats " + evil, "approved " + evil, "Deploy compatible code"} {
-		if !strings.Contains(html.UnescapeString(body), want) {
-			t.Errorf("the page lacks %q:\n%s", want, body)
+func TestRerun_ActsOnceEachStepHasAnAnswer(t *testing.T) {
+	for _, page := range []string{"retry?id=" + id, "retry?from=charge&id=" + id, "fork?from=ship&id=" + id} {
+		n, at := serveRerun(t)
+		n.questions = []*apiv1.Question{
+			{Step: "mail", Key: "key-1", Reason: evil, Answers: []string{"same_key", "repeat"}},
+			{Step: "wire@2", Key: "key-2", Answers: []string{"no_effect", "repeat"}},
 		}
-	}
-	form := confirmation(t, at+page+"ship")
-	for _, entry := range []string{"ship", "charge"} {
-		form.Set("entry", entry)
-		submit(t, at, page+"ship", form)
-		if len(n.done) != 1 {
-			t.Errorf("after the rewind to %s, it has done %q", entry, n.done)
+		_, body := get(t, at+page)
+		for _, want := range []string{"key-1", "key-2", `name="answer:mail" value="same_key">`} {
+			if !strings.Contains(body, want) || strings.Contains(body, "<script") {
+				t.Errorf("%s lacks %q:\n%s", page, want, body)
+			}
+		}
+		form := formOf(body)
+		if strings.HasPrefix(page, "fork") {
+			form.Set("from", "ship")
+		}
+		form.Set("answer:wire@2", "no_effect")
+		_, _, body = submit(t, at, page, form)
+		if len(n.done) > 0 || !strings.Contains(body, `value="no_effect" checked>`) {
+			t.Errorf("%s with one of two answers did %q, and shows:\n%s", page, n.done, body)
+		}
+		form.Set("answer:mail", "same_key")
+		submit(t, at, page, form)
+		want := &apiv1.Answers{NoEffect: []string{"wire@2"}, SameKey: []string{"mail"}}
+		if len(n.done) != 1 || !proto.Equal(n.answers, want) {
+			t.Errorf("%s did %q with the answers %v, want %v", page, n.done, n.answers, want)
 		}
 	}
 }
 
-// heldNode has a held function, whose rewind to entry 42 is unsafe.
+// heldNode has a held function.
 type heldNode struct{ functionNode }
 
 func (n heldNode) ListJournal(ctx context.Context, r *apiv1.ListJournalRequest) (*apiv1.ListJournalResponse, error) {
@@ -131,19 +149,12 @@ func (n heldNode) ListJournal(ctx context.Context, r *apiv1.ListJournalRequest) 
 	return res, err
 }
 
-func (heldNode) PreviewRerun(_ context.Context, r *apiv1.PreviewRerunRequest) (*apiv1.PreviewRerunResponse, error) {
-	unsafe := r.GetRetryFrom() == "agent:42"
-	return answer(&apiv1.PreviewRerunResponse{Warnings: []string{"repeats charge"}, UnsafeRewind: unsafe})
-}
-
-func TestJob_HasAButtonOnlyForASafeRewind(t *testing.T) {
+func TestJob_OffersTheRewindOfAHeldFunction(t *testing.T) {
 	s := httptest.NewServer(New(heldNode{functionNode{&node{leader: "n1"}, 1000}}))
 	t.Cleanup(s.Close)
-	for entry, safe := range map[string]bool{"42": false, "43": true} {
-		_, body := get(t, s.URL+Path+"job?id="+id+"&step=agent&shard="+entry)
-		if strings.Contains(body, "Retry from here…") != safe || strings.Contains(body, "repeats charge") == safe {
-			t.Errorf("entry %s, safe %t:\n%s", entry, safe, body)
-		}
+	_, body := get(t, s.URL+Path+"job?id="+id+"&step=agent&shard=42")
+	if !strings.Contains(body, "Retry from here…") {
+		t.Errorf("the entry has no button:\n%s", body)
 	}
 }
 

@@ -152,7 +152,6 @@ func (d *dashboard) runAgain(ctx context.Context, form url.Values) (string, erro
 	j := trace.Job
 	fork, err := call(ctx, d.api.ForkJob, &apiv1.ForkJobRequest{
 		Id: j.GetId(), Namespace: ns, Input: &apiv1.Value{Inline: input},
-		Replace: shouldReplace(j),
 	})
 	submittable := trace.TickMS == 0 && !j.GetInputWrapped()
 	if connect.CodeOf(err) == connect.CodePermissionDenied && submittable { // the role submit may not fork

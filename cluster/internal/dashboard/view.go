@@ -14,9 +14,8 @@ import (
 const stale = apiv1.Consistency_CONSISTENCY_STALE
 
 const (
-	maxRows     = 50
-	maxLines    = 500 // for lists without pagination
-	maxRedrives = 10
+	maxRows  = 50
+	maxLines = 500 // for lists without pagination
 	// maxFailedTasks limits the tasks whose errors the job page groups. A map's own page has all of
 	// them.
 	maxFailedTasks = 500

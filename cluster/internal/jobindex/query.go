@@ -171,14 +171,12 @@ func (q *Query) waitingStep(c fsm.Candidate) *fsm.StepActivity {
 	})
 }
 
-// Elsewhere reports whether a running job matches the query's queue or task only by a step that it
-// has finished or not reached.
+// Elsewhere reports whether a job matches the query's queue or task only by a step that it has
+// finished or not reached. A list shows such a job, but an action leaves it alone.
 func (q *Query) Elsewhere(c fsm.Candidate) bool {
-	if (q.Queue == "" && q.Task == "") || c.State() != fsm.JobRunning {
-		return false
-	}
-	_, at := c.Summary().Current(q.Queue, q.Task, q.held)
-	return at < 0 && q.waitingStep(c) == nil
+	namesStep := q.Queue != "" || q.Task != ""
+	selectsByStep := q.waiting || (q.Activity != 0 && c.Summary().Whole == 0)
+	return namesStep && !selectsByStep && !c.At(q.selectsRoute)
 }
 
 // IdleStep returns the step for which the query has selected a job as not running, or nil.

@@ -154,18 +154,15 @@ func (f *Facts) failedCompensations() (all []found) {
 			Severe: true, Title: "The compensation of " + strings.TrimSuffix(d.Workflow, ".undo") + " has failed", Job: d.ID.String(),
 			Evidence: fmt.Sprintf("The effects of %s are still in place. The latest error, %s ago: %s",
 				humanize.Plural(n, "job"), f.age(d.FinishedMS), message),
-			Advice: "Fix the cause, and then retry the compensation.", Command: f.command("dead", "retry", "--workflow", d.Workflow),
-		}
-		if f.needsReview[d.Workflow] {
-			p.Advice = "Fix the cause. A retry may repeat an effect, so read the warnings of its dry run first."
-			p.Command = f.dryRetry(d.Workflow, p.Job)
+			Advice:  "Fix the cause, and then retry the compensation.",
+			Command: f.command("bulk", "retry", "--workflow", d.Workflow),
 		}
 		if d.Canceled { // it is not in the dead-letter queue, and somebody may have meant to stop it
-			p.Advice = "Retry the compensation job, or purge it if the effects are meant to stay."
+			p.Advice = "Retry the compensation job, or purge it with --force if the effects are meant to stay."
 			p.Command = f.command("explain", p.Job)
 		}
 		if missing {
-			p.Advice, p.Command = "Undo the effects by hand, and then purge the job.", f.command("job", "show", p.Job)
+			p.Advice, p.Command = "Undo the effects by hand, and then purge the job with --force.", f.command("job", "show", p.Job)
 		}
 		all = append(all, found{p, d.Workflow})
 	}

@@ -29,32 +29,18 @@ func (f *Facts) deadJobs() (all []found) {
 			Title:  "Workflow " + name + " has " + count, Job: w.Newest.ID.String(), SinceMs: w.FirstMS,
 			Evidence: fmt.Sprintf("The latest error, %s ago: %s",
 				f.age(w.Newest.FinishedMS), wording.Message(w.Newest.ErrorType, w.Newest.Message)),
-			Advice:  "Retry or discard them by error, before their retention ends.",
+			Advice:  "Retry or delete them by error, before their retention ends.",
 			Command: f.command("dead", "groups", "--workflow", name),
 		}
 		if w.Children > 0 {
 			p.Advice = "Retry a child job through its top-level job. If its parent has handled the failure, leave it."
 		} else if w.OneError && !f.MoreDead { // or one retry would also repeat jobs that failed for another reason
-			p.Advice = "Fix the cause and retry them before their retention ends, or discard them."
-			p.Command = f.command("dead", "retry", "--workflow", name)
-			if f.needsReview[name] {
-				p.Advice = "A retry may repeat effects or fail again. Read the warnings of its dry run, " +
-					"then retry or discard them."
-				p.Command = f.dryRetry(name, p.Job)
-			}
+			p.Advice = "Fix the cause and retry them before their retention ends, or delete them."
+			p.Command = f.command("bulk", "retry", "--workflow", name)
 		}
 		all = append(all, found{p, name})
 	}
 	return all
-}
-
-// dryRetry returns the command that previews a retry of a workflow's failed jobs, or of only the
-// given one if the cluster has no bulk operations.
-func (f *Facts) dryRetry(workflow, job string) string {
-	if f.HasBulk {
-		return f.command("bulk", "retry", "--workflow", workflow, "--dry-run")
-	}
-	return f.command("job", "retry", job, "--dry-run")
 }
 
 // diedInBurst reports whether some manyFailures consecutive dead jobs of a workflow are over a tenth

@@ -57,7 +57,6 @@ type Facts struct {
 
 	uncertain     []fsm.DeadView // failed or canceled jobs that list uncompensated tasks, oldest first
 	moreUncertain bool
-	needsReview   map[string]bool // workflows whose dead jobs may have warnings when they are retried
 	endpoints     []endpoint
 
 	noticed    map[string][]noticedRun  // by schedule, newest first

@@ -2,8 +2,6 @@ package problems
 
 import (
 	"cmp"
-	"maps"
-	"slices"
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -35,51 +33,9 @@ func (f *Facts) Read(v *fsm.View) (err error) {
 	if f.uncertain, f.moreUncertain, err = v.UncertainJobs(f.Namespace); err != nil {
 		return err
 	}
-	f.reviewRetries(v)
-	f.reviewCompensations(v)
 	err = cmp.Or(f.readAttempts(v), f.readSchedules(v), f.readFailedRuns(v), f.readEndpoints(v))
 	f.readNotices(v)
 	return err
-}
-
-// maxWorkflowsReviewed limits the workflows whose dead jobs are examined. Fewer are listed singly.
-const maxWorkflowsReviewed = 2 * maxOfCode
-
-func (f *Facts) reviewRetries(v *fsm.View) {
-	f.needsReview = map[string]bool{}
-	for i, w := range f.Dead {
-		needs := true
-		if i < maxWorkflowsReviewed && w.OneError && w.Children == 0 {
-			found, err := v.RetryNeedsReview(w.Sample, w.Jobs > uint64(len(w.Sample)))
-			needs = found || err != nil // a damaged job must not hide the other problems
-		}
-		f.needsReview[w.Newest.Workflow] = needs
-	}
-}
-
-// maxCompensationsReviewed limits the failed compensation jobs that are examined, in all.
-const maxCompensationsReviewed = 100
-
-// reviewCompensations takes no sample, because each compensation job has a graph of its own.
-func (f *Facts) reviewCompensations(v *fsm.View) {
-	byWorkflow := map[string][]fsm.JobID{}
-	for i, d := range f.FailedCompensations {
-		if i < maxCompensationsReviewed {
-			byWorkflow[d.Workflow] = append(byWorkflow[d.Workflow], d.ID)
-		} else {
-			f.needsReview[d.Workflow] = true
-		}
-	}
-	reviewed := 0
-	for _, name := range slices.Sorted(maps.Keys(byWorkflow)) {
-		needs := f.needsReview[name] || reviewed == maxWorkflowsReviewed
-		if !needs {
-			reviewed++
-			found, err := v.RetryNeedsReview(byWorkflow[name], false)
-			needs = found || err != nil
-		}
-		f.needsReview[name] = needs
-	}
 }
 
 func (f *Facts) readAttempts(v *fsm.View) (err error) {

@@ -13,18 +13,18 @@ import (
 
 func TestUnmarshal_WhatIsNotKnownIsNamed(t *testing.T) {
 	for body, want := range map[string]string{
-		`{"discard":true,"filter":{"workflows":"a"},"reason":"x"}`: `unknown field "workflows": did you mean "workflow"?`,
+		`{"force":true,"filter":{"workflows":"a"},"action":"x"}`: `unknown field "workflows": did you mean "workflow"?`,
 		`{"Filter":{}}`:             `unknown field "Filter": did you mean "filter"?`,
-		`{"elsewhere":1}`:           `unknown field "elsewhere": StartRedriveRequest has `,
+		`{"elsewhere":1}`:           `unknown field "elsewhere": BulkOperation has `,
 		``:                          "empty",
-		`{"discard":true,}`:         "line 1:17",
+		`{"force":true,}`:           "line 1:15",
 		"{\"filter\":{\n \"a\" 1}}": "not JSON (line 2:6)",
 		`[]`:                        "unexpected token [",
-		`{"discard":"yes"}`:         "discard",
+		`{"force":"yes"}`:           "force",
 		strings.Repeat(`{"filter":`, 20) + "1" + strings.Repeat("}", 20): "unknown field",
 		strings.Repeat(`{"filter":`, 20):                                 "unexpected end",
 	} {
-		err := Codecs()[0].Unmarshal([]byte(body), new(apiv1.StartRedriveRequest))
+		err := Codecs()[0].Unmarshal([]byte(body), new(apiv1.BulkOperation))
 		if err == nil || !strings.Contains(strings.ReplaceAll(err.Error(), "\u00a0", " "), want) {
 			t.Errorf("%s: %v, want %q", body, err, want)
 		}
@@ -57,8 +57,8 @@ func TestUnmarshal_DocumentsStandAsTheyAre(t *testing.T) {
 }
 
 func TestMarshal_IsReadAgain(t *testing.T) {
-	want := &apiv1.StartRedriveRequest{Discard: true, Reason: "x"}
-	c, got := Codecs()[0], new(apiv1.StartRedriveRequest)
+	want := &apiv1.BulkOperation{All: true, Action: "RETRY"}
+	c, got := Codecs()[0], new(apiv1.BulkOperation)
 	b, err := c.Marshal(want)
 	if err == nil {
 		err = c.Unmarshal(b, got)

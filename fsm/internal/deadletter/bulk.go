@@ -249,6 +249,11 @@ func (s bulkStep) apply(j *job.Job, selected *fsmpb.BulkJob) txn.Answer {
 	case fsmpb.Bulk_PAUSE:
 		return manage.PauseJob(t, &fsmpb.PauseJob{Job: id, Reason: s.start.Reason})
 	case fsmpb.Bulk_RESUME:
+		if t.Since(meta.VersionBreakpoints) && !s.start.Bulk.Force {
+			if r := manage.RefuseBreakpoint(t, j); r != nil {
+				return txn.Answer{Refusal: r}
+			}
+		}
 		return manage.PauseJob(t, &fsmpb.PauseJob{Job: id, Resume: true})
 	case fsmpb.Bulk_DELETE:
 		return manage.PurgeJob(t, &fsmpb.PurgeJob{Job: id})

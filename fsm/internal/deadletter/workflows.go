@@ -17,9 +17,8 @@ type DeadWorkflow struct {
 	// TopLevel and Children divide the newest maxJobsRead of them. The parent of a child job has
 	// handled the failure, or is dead too.
 	TopLevel, Children uint64
-	WorstHour          uint64         // the most of those top-level jobs that died within one hour
-	Sample             []record.JobID // the newest maxSample of them
-	DiedMS             []int64        // when those top-level jobs died, in wall time, newest first
+	WorstHour          uint64  // the most of those top-level jobs that died within one hour
+	DiedMS             []int64 // when those top-level jobs died, in wall time, newest first
 
 	hour []int64 // when the jobs died that are within an hour of the one read last
 }
@@ -27,7 +26,6 @@ type DeadWorkflow struct {
 const (
 	hourMS      = 3_600_000
 	maxJobsRead = 2000
-	maxSample   = 100
 	// maxWholeMessage is the longest message that cannot be the result of a cut between runes.
 	maxWholeMessage = deadMessageMax - 4
 )
@@ -50,9 +48,6 @@ func (v View) DeadWorkflows(namespace string) (all []*DeadWorkflow, partial bool
 		w.Jobs++
 		w.FirstMS = v.State.Shown(e.finishedMS)
 		w.OneError = w.OneError && e.message == w.Newest.Message
-		if w.Jobs <= maxSample {
-			w.Sample = append(w.Sample, e.id)
-		}
 		if w.Jobs <= maxJobsRead {
 			v.classify(w, e)
 		}

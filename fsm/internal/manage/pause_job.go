@@ -45,6 +45,20 @@ func PauseJob(t *txn.Tx, c *fsmpb.PauseJob) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
+// RefuseBreakpoint rejects the bulk resume of a job that has paused at a breakpoint. No bulk operation
+// sets one, so somebody else wants to look at the job first. The operation stores the text.
+func RefuseBreakpoint(r job.Reader, j *job.Job) *refusal.Refusal {
+	if j.State != record.JobPaused {
+		return nil
+	}
+	at := j.HaltOf(r).At
+	if at == "" {
+		return nil
+	}
+	return refusal.New(refusal.CodeConflict,
+		"job %s has paused at a breakpoint before step %s: resume it by its ID, or add --force", j.ID, at)
+}
+
 // pauseBefore arranges for a job to pause before the step c.Before starts. If that step is already
 // queued but has never been leased, the job pauses at once.
 func pauseBefore(t *txn.Tx, j *job.Job, c *fsmpb.PauseJob) *refusal.Refusal {

@@ -170,6 +170,7 @@ const (
 	VersionNoEffect     = Version12 // a worker states a rejection, and no error is judged by its text
 	VersionLateSubSteps = Version12 // a sub-step is recorded after its attempt's timeout
 	VersionAnswers      = Version12 // an action that could repeat an effect needs fsmpb.Answers
+	VersionBreakpoints  = Version12 // a bulk resume lifts a breakpoint only with Bulk.force
 	VersionStepRules    = Version12 // job.Step.V12Rules
 	VersionCommit       = Version12 // WriteJournal.spent, commit and final
 	VersionErrorChains  = Version12 // Error.chain

@@ -272,4 +272,5 @@ var Table = []Row{
 	{Golden: &fsmpb.RetryJob{Job: id, Answers: answers}},
 	{Golden: &fsmpb.ChangeInput{Job: id, Input: one, Answers: answers}},
 	{Golden: &fsmpb.StartRedrive{Id: id, Bulk: &fsmpb.Bulk{Action: fsmpb.Bulk_RETRY, Answers: answers}}},
+	{Golden: &fsmpb.StartRedrive{Id: id, Bulk: &fsmpb.Bulk{Action: fsmpb.Bulk_RESUME, Force: true}}},
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 )
@@ -75,6 +76,30 @@ func (c Candidate) Waiting(matches func(*StepActivity) bool) *StepActivity {
 		}
 	}
 	return nil
+}
+
+// At reports whether matches is true for a step that can run, runs, backs off or is held, or for the one
+// that has failed the job. A job that has succeeded or was canceled is at no step, so all of its tasks
+// must match.
+func (c Candidate) At(matches func(nodestats.Route) bool) bool {
+	sh := c.z.shape(c.j)
+	switch c.j.State {
+	case record.JobFailure:
+		return matches(sh.steps[c.j.FailedAt.Step])
+	case record.JobSuccess, record.JobCanceled:
+		return !slices.ContainsFunc(sh.steps, func(r nodestats.Route) bool { return r.Task != "" && !matches(r) })
+	}
+	for i := range uint32(len(c.j.Steps)) {
+		step := &sh.graph.Steps[i]
+		if !matches(sh.steps[i]) {
+			continue
+		}
+		isHeld := step.Function() && c.z.v.holdOf(c.j, i) != nil
+		if c.j.Steps[i].State == record.TaskStarted || c.waitsToStart(step, i) || isHeld {
+			return true
+		}
+	}
+	return false
 }
 
 func (c Candidate) waitsToStart(step *dag.Step, i uint32) bool {
@@ -179,6 +204,28 @@ func (c Candidate) LeftToParent(sinceMS int64) bool {
 	top := manage.TopLevel(family, j)
 	handled := !top.State.Ended() || top.State == record.JobSuccess || top.FinishedMS > sinceMS
 	return handled && manage.MayRetryChild(family, j) != nil
+}
+
+// RetryRoot returns the highest job whose retry would resume this one, which may be this one. It returns
+// zero if that job is still running.
+func (c Candidate) RetryRoot() record.JobID {
+	if !c.j.Derived() {
+		return c.ID
+	}
+	family := c.z.v.Ancestry()
+	root, running := manage.RetryRoot(family, family.Job(c.ID))
+	if running {
+		return record.JobID{}
+	}
+	return root.ID
+}
+
+// AtBreakpoint returns why a bulk operation needs force to resume the job, or "".
+func (c Candidate) AtBreakpoint() string {
+	if r := manage.RefuseBreakpoint(c.z.v.Disk, c.j); r != nil {
+		return r.Message
+	}
+	return ""
 }
 
 // Above returns the job that this one is an attached child or the compensation of.

@@ -92,6 +92,9 @@ func (c Candidate) Children(f func(ids []record.JobID, detached bool)) {
 	}
 }
 
+// Compensable reports whether the job's workflow, or that of a descendant, may have a compensation.
+func (c Candidate) Compensable() bool { return c.z.shape(c.j).graph.Compensable() }
+
 // Child returns one of the jobs of Children, unless it was deleted.
 func (c Candidate) Child(id record.JobID) (Candidate, bool) {
 	j := job.ReadJob(c.z.v.Disk, id)

@@ -178,9 +178,3 @@ func (w *effectsWalk) blockedWarning(c *job.Job) string {
 	}
 	return "this retry cannot resume a child job yet: " + wording.Text(r.Message)
 }
-
-// RetryNeedsReview reports whether a plain retry of some jobs is refused.
-func (v View) RetryNeedsReview(ids []record.JobID, _ bool) (needs bool, err error) {
-	defer record.Catch(&err)
-	return slices.ContainsFunc(ids, func(id record.JobID) bool { return v.retryEffects(id, nil, nil, nil).Refusal != nil }), nil
-}

@@ -2178,8 +2178,10 @@ type CancelJobRequest struct {
 	// Keeps the effects of the job and of its attached descendants. Finally steps still run. It needs
 	// the role operate. From cluster version 11.
 	NoCompensation bool `protobuf:"varint,4,opt,name=no_compensation,json=noCompensation,proto3" json:"no_compensation,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Permits a cancellation that may fail a parent and so compensate other jobs, or that stops a compensation.
+	Force         bool `protobuf:"varint,70,opt,name=force,proto3" json:"force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CancelJobRequest) Reset() {
@@ -2236,6 +2238,13 @@ func (x *CancelJobRequest) GetNamespace() string {
 func (x *CancelJobRequest) GetNoCompensation() bool {
 	if x != nil {
 		return x.NoCompensation
+	}
+	return false
+}
+
+func (x *CancelJobRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
 	}
 	return false
 }
@@ -2572,6 +2581,7 @@ type PurgeJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Force         bool                   `protobuf:"varint,70,opt,name=force,proto3" json:"force,omitempty"` // permits a deletion that abandons a stuck compensation
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2618,6 +2628,13 @@ func (x *PurgeJobRequest) GetNamespace() string {
 		return x.Namespace
 	}
 	return ""
+}
+
+func (x *PurgeJobRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 type PurgeJobResponse struct {
@@ -5877,12 +5894,13 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x10WatchJobResponse\x12'\n" +
 	"\x03job\x18\x01 \x01(\v2\x15.fanfold.v1.JobStatusR\x03job\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x121\n" +
-	"\x04view\x18\x03 \x01(\v2\x1d.fanfold.v1.ListShownResponseR\x04view\"\x81\x01\n" +
+	"\x04view\x18\x03 \x01(\v2\x1d.fanfold.v1.ListShownResponseR\x04view\"\x97\x01\n" +
 	"\x10CancelJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +
 	"\tnamespace\x18\x03 \x01(\tR\tnamespace\x12'\n" +
-	"\x0fno_compensation\x18\x04 \x01(\bR\x0enoCompensation\"?\n" +
+	"\x0fno_compensation\x18\x04 \x01(\bR\x0enoCompensation\x12\x14\n" +
+	"\x05force\x18F \x01(\bR\x05force\"?\n" +
 	"\x11CancelJobResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\"\x9a\x01\n" +
@@ -5906,10 +5924,11 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\vstart_in_ms\x18\x04 \x01(\x03R\tstartInMs\">\n" +
 	"\x10StartJobResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"?\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"U\n" +
 	"\x0fPurgeJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
-	"\tnamespace\x18\x02 \x01(\tR\tnamespace\"(\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05force\x18F \x01(\bR\x05force\"(\n" +
 	"\x10PurgeJobResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"g\n" +
 	"\x0fPutChunkRequest\x12\x12\n" +
@@ -6199,7 +6218,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"U\n" +
 	"\x12ListQueuesResponse\x12)\n" +
 	"\x06queues\x18\x01 \x03(\v2\x11.fanfold.v1.QueueR\x06queues\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index2\xdfF\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index2\xb9E\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
@@ -6286,10 +6305,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\rListSchedules\x12 .fanfold.v1.ListSchedulesRequest\x1a!.fanfold.v1.ListSchedulesResponse\x12Q\n" +
 	"\fListAttempts\x12\x1f.fanfold.v1.ListAttemptsRequest\x1a .fanfold.v1.ListAttemptsResponse\x12E\n" +
 	"\bListDead\x12\x1b.fanfold.v1.ListDeadRequest\x1a\x1c.fanfold.v1.ListDeadResponse\x12W\n" +
-	"\x0eListDeadGroups\x12!.fanfold.v1.ListDeadGroupsRequest\x1a\".fanfold.v1.ListDeadGroupsResponse\x12Q\n" +
-	"\fStartRedrive\x12\x1f.fanfold.v1.StartRedriveRequest\x1a .fanfold.v1.StartRedriveResponse\x12N\n" +
-	"\vStopRedrive\x12\x1e.fanfold.v1.StopRedriveRequest\x1a\x1f.fanfold.v1.StopRedriveResponse\x12Q\n" +
-	"\fListRedrives\x12\x1f.fanfold.v1.ListRedrivesRequest\x1a .fanfold.v1.ListRedrivesResponse\x12H\n" +
+	"\x0eListDeadGroups\x12!.fanfold.v1.ListDeadGroupsRequest\x1a\".fanfold.v1.ListDeadGroupsResponse\x12N\n" +
+	"\vStopRedrive\x12\x1e.fanfold.v1.StopRedriveRequest\x1a\x1f.fanfold.v1.StopRedriveResponse\x12H\n" +
 	"\tStartBulk\x12\x1c.fanfold.v1.StartBulkRequest\x1a\x1d.fanfold.v1.StartBulkResponse\x12N\n" +
 	"\vPreviewBulk\x12\x1e.fanfold.v1.PreviewBulkRequest\x1a\x1f.fanfold.v1.PreviewBulkResponse\x12H\n" +
 	"\tListBulks\x12\x1c.fanfold.v1.ListBulksRequest\x1a\x1d.fanfold.v1.ListBulksResponse\x12K\n" +
@@ -6488,138 +6505,134 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*ListAttemptsRequest)(nil),        // 137: fanfold.v1.ListAttemptsRequest
 	(*ListDeadRequest)(nil),            // 138: fanfold.v1.ListDeadRequest
 	(*ListDeadGroupsRequest)(nil),      // 139: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 140: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 141: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 142: fanfold.v1.ListRedrivesRequest
-	(*StartBulkRequest)(nil),           // 143: fanfold.v1.StartBulkRequest
-	(*PreviewBulkRequest)(nil),         // 144: fanfold.v1.PreviewBulkRequest
-	(*ListBulksRequest)(nil),           // 145: fanfold.v1.ListBulksRequest
-	(*DiscardJobRequest)(nil),          // 146: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 147: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 148: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 149: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 150: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 151: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 152: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 153: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 154: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 155: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 156: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 157: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 158: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 159: fanfold.v1.ReplayDeliveryRequest
-	(*RetryDeliveriesNowRequest)(nil),  // 160: fanfold.v1.RetryDeliveriesNowRequest
-	(*SaveTaskRequest)(nil),            // 161: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 162: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 163: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 164: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 165: fanfold.v1.ListSavedRequest
-	(*ListJournalRequest)(nil),         // 166: fanfold.v1.ListJournalRequest
-	(*ListLogsRequest)(nil),            // 167: fanfold.v1.ListLogsRequest
-	(*AppendStreamRequest)(nil),        // 168: fanfold.v1.AppendStreamRequest
-	(*ReadStreamRequest)(nil),          // 169: fanfold.v1.ReadStreamRequest
-	(*ExplainTaskRequest)(nil),         // 170: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 171: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 172: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 173: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 174: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 175: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 176: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 177: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 178: fanfold.v1.DeleteNamespaceRequest
-	(*PurgeRepliesRequest)(nil),        // 179: fanfold.v1.PurgeRepliesRequest
-	(*CountJobsResponse)(nil),          // 180: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 181: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 182: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 183: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 184: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 185: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 186: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 187: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 188: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 189: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 190: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 191: fanfold.v1.RollJobsResponse
-	(*AnnounceWorkflowsResponse)(nil),  // 192: fanfold.v1.AnnounceWorkflowsResponse
-	(*ListWorkflowsResponse)(nil),      // 193: fanfold.v1.ListWorkflowsResponse
-	(*GetWorkflowResponse)(nil),        // 194: fanfold.v1.GetWorkflowResponse
-	(*DescribeSignalResponse)(nil),     // 195: fanfold.v1.DescribeSignalResponse
-	(*DeleteWorkflowResponse)(nil),     // 196: fanfold.v1.DeleteWorkflowResponse
-	(*ListVersionsResponse)(nil),       // 197: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 198: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 199: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 200: fanfold.v1.CreateLinkResponse
-	(*ClusterStatusResponse)(nil),      // 201: fanfold.v1.ClusterStatusResponse
-	(*AddNodeResponse)(nil),            // 202: fanfold.v1.AddNodeResponse
-	(*RemoveNodeResponse)(nil),         // 203: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipResponse)(nil), // 204: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeResponse)(nil),      // 205: fanfold.v1.FinishUpgradeResponse
-	(*HashStateResponse)(nil),          // 206: fanfold.v1.HashStateResponse
-	(*NodeHashResponse)(nil),           // 207: fanfold.v1.NodeHashResponse
-	(*GetQueueResponse)(nil),           // 208: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 209: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 210: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 211: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 212: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 213: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 214: fanfold.v1.PurgeQueueResponse
-	(*DeleteQueueResponse)(nil),        // 215: fanfold.v1.DeleteQueueResponse
-	(*ListLimitsResponse)(nil),         // 216: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 217: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 218: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 219: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 220: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 221: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 222: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 223: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 224: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 225: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 226: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 227: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 228: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 229: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 230: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 231: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 232: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 233: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 234: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 235: fanfold.v1.ListRedrivesResponse
-	(*StartBulkResponse)(nil),          // 236: fanfold.v1.StartBulkResponse
-	(*PreviewBulkResponse)(nil),        // 237: fanfold.v1.PreviewBulkResponse
-	(*ListBulksResponse)(nil),          // 238: fanfold.v1.ListBulksResponse
-	(*DiscardJobResponse)(nil),         // 239: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 240: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 241: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 242: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 243: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 244: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 245: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 246: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 247: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 248: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 249: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 250: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 251: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 252: fanfold.v1.ReplayDeliveryResponse
-	(*RetryDeliveriesNowResponse)(nil), // 253: fanfold.v1.RetryDeliveriesNowResponse
-	(*SaveTaskResponse)(nil),           // 254: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 255: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 256: fanfold.v1.KnownJobsResponse
-	(*ListSavedResponse)(nil),          // 257: fanfold.v1.ListSavedResponse
-	(*ListJournalResponse)(nil),        // 258: fanfold.v1.ListJournalResponse
-	(*ListLogsResponse)(nil),           // 259: fanfold.v1.ListLogsResponse
-	(*AppendStreamResponse)(nil),       // 260: fanfold.v1.AppendStreamResponse
-	(*ReadStreamResponse)(nil),         // 261: fanfold.v1.ReadStreamResponse
-	(*ExplainTaskResponse)(nil),        // 262: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 263: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 264: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 265: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 266: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 267: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 268: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 269: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 270: fanfold.v1.DeleteNamespaceResponse
-	(*PurgeRepliesResponse)(nil),       // 271: fanfold.v1.PurgeRepliesResponse
+	(*StopRedriveRequest)(nil),         // 140: fanfold.v1.StopRedriveRequest
+	(*StartBulkRequest)(nil),           // 141: fanfold.v1.StartBulkRequest
+	(*PreviewBulkRequest)(nil),         // 142: fanfold.v1.PreviewBulkRequest
+	(*ListBulksRequest)(nil),           // 143: fanfold.v1.ListBulksRequest
+	(*DiscardJobRequest)(nil),          // 144: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 145: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 146: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 147: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 148: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 149: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 150: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 151: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 152: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 153: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 154: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 155: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 156: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 157: fanfold.v1.ReplayDeliveryRequest
+	(*RetryDeliveriesNowRequest)(nil),  // 158: fanfold.v1.RetryDeliveriesNowRequest
+	(*SaveTaskRequest)(nil),            // 159: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 160: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 161: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 162: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 163: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 164: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 165: fanfold.v1.ListLogsRequest
+	(*AppendStreamRequest)(nil),        // 166: fanfold.v1.AppendStreamRequest
+	(*ReadStreamRequest)(nil),          // 167: fanfold.v1.ReadStreamRequest
+	(*ExplainTaskRequest)(nil),         // 168: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 169: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 170: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 171: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 172: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 173: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 174: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 175: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 176: fanfold.v1.DeleteNamespaceRequest
+	(*PurgeRepliesRequest)(nil),        // 177: fanfold.v1.PurgeRepliesRequest
+	(*CountJobsResponse)(nil),          // 178: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 179: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 180: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 181: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 182: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 183: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 184: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 185: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 186: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 187: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 188: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 189: fanfold.v1.RollJobsResponse
+	(*AnnounceWorkflowsResponse)(nil),  // 190: fanfold.v1.AnnounceWorkflowsResponse
+	(*ListWorkflowsResponse)(nil),      // 191: fanfold.v1.ListWorkflowsResponse
+	(*GetWorkflowResponse)(nil),        // 192: fanfold.v1.GetWorkflowResponse
+	(*DescribeSignalResponse)(nil),     // 193: fanfold.v1.DescribeSignalResponse
+	(*DeleteWorkflowResponse)(nil),     // 194: fanfold.v1.DeleteWorkflowResponse
+	(*ListVersionsResponse)(nil),       // 195: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 196: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 197: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 198: fanfold.v1.CreateLinkResponse
+	(*ClusterStatusResponse)(nil),      // 199: fanfold.v1.ClusterStatusResponse
+	(*AddNodeResponse)(nil),            // 200: fanfold.v1.AddNodeResponse
+	(*RemoveNodeResponse)(nil),         // 201: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipResponse)(nil), // 202: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeResponse)(nil),      // 203: fanfold.v1.FinishUpgradeResponse
+	(*HashStateResponse)(nil),          // 204: fanfold.v1.HashStateResponse
+	(*NodeHashResponse)(nil),           // 205: fanfold.v1.NodeHashResponse
+	(*GetQueueResponse)(nil),           // 206: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 207: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 208: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 209: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 210: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 211: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 212: fanfold.v1.PurgeQueueResponse
+	(*DeleteQueueResponse)(nil),        // 213: fanfold.v1.DeleteQueueResponse
+	(*ListLimitsResponse)(nil),         // 214: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 215: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 216: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 217: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 218: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 219: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 220: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 221: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 222: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 223: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 224: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 225: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 226: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 227: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 228: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 229: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 230: fanfold.v1.ListDeadGroupsResponse
+	(*StopRedriveResponse)(nil),        // 231: fanfold.v1.StopRedriveResponse
+	(*StartBulkResponse)(nil),          // 232: fanfold.v1.StartBulkResponse
+	(*PreviewBulkResponse)(nil),        // 233: fanfold.v1.PreviewBulkResponse
+	(*ListBulksResponse)(nil),          // 234: fanfold.v1.ListBulksResponse
+	(*DiscardJobResponse)(nil),         // 235: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 236: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 237: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 238: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 239: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 240: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 241: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 242: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 243: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 244: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 245: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 246: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 247: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 248: fanfold.v1.ReplayDeliveryResponse
+	(*RetryDeliveriesNowResponse)(nil), // 249: fanfold.v1.RetryDeliveriesNowResponse
+	(*SaveTaskResponse)(nil),           // 250: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 251: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 252: fanfold.v1.KnownJobsResponse
+	(*ListSavedResponse)(nil),          // 253: fanfold.v1.ListSavedResponse
+	(*ListJournalResponse)(nil),        // 254: fanfold.v1.ListJournalResponse
+	(*ListLogsResponse)(nil),           // 255: fanfold.v1.ListLogsResponse
+	(*AppendStreamResponse)(nil),       // 256: fanfold.v1.AppendStreamResponse
+	(*ReadStreamResponse)(nil),         // 257: fanfold.v1.ReadStreamResponse
+	(*ExplainTaskResponse)(nil),        // 258: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 259: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 260: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 261: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 262: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 263: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 264: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 265: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 266: fanfold.v1.DeleteNamespaceResponse
+	(*PurgeRepliesResponse)(nil),       // 267: fanfold.v1.PurgeRepliesResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
 	66,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
@@ -6796,163 +6809,159 @@ var file_v1_fanfold_proto_depIdxs = []int32{
 	137, // 171: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
 	138, // 172: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
 	139, // 173: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	140, // 174: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	141, // 175: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	142, // 176: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	143, // 177: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
-	144, // 178: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
-	145, // 179: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
-	146, // 180: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	147, // 181: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	148, // 182: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	149, // 183: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	150, // 184: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	151, // 185: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	152, // 186: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	153, // 187: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	154, // 188: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	155, // 189: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	156, // 190: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	157, // 191: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	158, // 192: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	159, // 193: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	160, // 194: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
-	161, // 195: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	162, // 196: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	163, // 197: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	164, // 198: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	165, // 199: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	166, // 200: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	167, // 201: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	168, // 202: fanfold.v1.Fanfold.AppendStream:input_type -> fanfold.v1.AppendStreamRequest
-	169, // 203: fanfold.v1.Fanfold.ReadStream:input_type -> fanfold.v1.ReadStreamRequest
-	170, // 204: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	171, // 205: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	172, // 206: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	173, // 207: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	174, // 208: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	175, // 209: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	176, // 210: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	177, // 211: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	178, // 212: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	179, // 213: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
-	1,   // 214: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 215: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 216: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	11,  // 217: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	17,  // 218: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
-	18,  // 219: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	180, // 220: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	181, // 221: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	182, // 222: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	183, // 223: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	20,  // 224: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	23,  // 225: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	25,  // 226: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	27,  // 227: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	27,  // 228: fanfold.v1.Fanfold.RetryJobWithInput:output_type -> fanfold.v1.RetryJobResponse
-	184, // 229: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	29,  // 230: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	185, // 231: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	186, // 232: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	187, // 233: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	188, // 234: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	189, // 235: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	190, // 236: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	191, // 237: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	192, // 238: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
-	193, // 239: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
-	194, // 240: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
-	195, // 241: fanfold.v1.Fanfold.DescribeSignal:output_type -> fanfold.v1.DescribeSignalResponse
-	196, // 242: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
-	197, // 243: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	198, // 244: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	199, // 245: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	9,   // 246: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	200, // 247: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	31,  // 248: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	33,  // 249: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	35,  // 250: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	47,  // 251: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	47,  // 252: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	47,  // 253: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 254: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	56,  // 255: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	59,  // 256: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	201, // 257: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	202, // 258: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	203, // 259: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	204, // 260: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	205, // 261: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	206, // 262: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	207, // 263: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	208, // 264: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	209, // 265: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	210, // 266: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	211, // 267: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	212, // 268: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	213, // 269: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	214, // 270: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	215, // 271: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
-	216, // 272: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	217, // 273: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	218, // 274: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	219, // 275: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	220, // 276: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	221, // 277: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	222, // 278: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	223, // 279: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	224, // 280: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	225, // 281: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	226, // 282: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	227, // 283: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	228, // 284: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	229, // 285: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	230, // 286: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	231, // 287: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	232, // 288: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	233, // 289: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	234, // 290: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	235, // 291: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	236, // 292: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
-	237, // 293: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
-	238, // 294: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
-	239, // 295: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	240, // 296: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	241, // 297: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	242, // 298: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	243, // 299: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	244, // 300: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	245, // 301: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	246, // 302: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	247, // 303: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	248, // 304: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	249, // 305: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	250, // 306: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	251, // 307: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	252, // 308: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	253, // 309: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
-	254, // 310: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	255, // 311: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	256, // 312: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	75,  // 313: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	257, // 314: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	258, // 315: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	259, // 316: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	260, // 317: fanfold.v1.Fanfold.AppendStream:output_type -> fanfold.v1.AppendStreamResponse
-	261, // 318: fanfold.v1.Fanfold.ReadStream:output_type -> fanfold.v1.ReadStreamResponse
-	262, // 319: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	263, // 320: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	264, // 321: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	265, // 322: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	266, // 323: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	267, // 324: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	268, // 325: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	269, // 326: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	270, // 327: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	271, // 328: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
-	214, // [214:329] is the sub-list for method output_type
-	99,  // [99:214] is the sub-list for method input_type
+	140, // 174: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	141, // 175: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
+	142, // 176: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
+	143, // 177: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
+	144, // 178: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	145, // 179: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	146, // 180: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	147, // 181: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	148, // 182: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	149, // 183: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	150, // 184: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	151, // 185: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	152, // 186: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	153, // 187: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	154, // 188: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	155, // 189: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	156, // 190: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	157, // 191: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	158, // 192: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
+	159, // 193: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	160, // 194: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	161, // 195: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	162, // 196: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	163, // 197: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	164, // 198: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	165, // 199: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	166, // 200: fanfold.v1.Fanfold.AppendStream:input_type -> fanfold.v1.AppendStreamRequest
+	167, // 201: fanfold.v1.Fanfold.ReadStream:input_type -> fanfold.v1.ReadStreamRequest
+	168, // 202: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	169, // 203: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	170, // 204: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	171, // 205: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	172, // 206: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	173, // 207: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	174, // 208: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	175, // 209: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	176, // 210: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	177, // 211: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
+	1,   // 212: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 213: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 214: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 215: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	17,  // 216: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
+	18,  // 217: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	178, // 218: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	179, // 219: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	180, // 220: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	181, // 221: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	20,  // 222: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	23,  // 223: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	25,  // 224: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	27,  // 225: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	27,  // 226: fanfold.v1.Fanfold.RetryJobWithInput:output_type -> fanfold.v1.RetryJobResponse
+	182, // 227: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	29,  // 228: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	183, // 229: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	184, // 230: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	185, // 231: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	186, // 232: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	187, // 233: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	188, // 234: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	189, // 235: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	190, // 236: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
+	191, // 237: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
+	192, // 238: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
+	193, // 239: fanfold.v1.Fanfold.DescribeSignal:output_type -> fanfold.v1.DescribeSignalResponse
+	194, // 240: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
+	195, // 241: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	196, // 242: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	197, // 243: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 244: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	198, // 245: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	31,  // 246: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	33,  // 247: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	35,  // 248: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	47,  // 249: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	47,  // 250: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	47,  // 251: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 252: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	56,  // 253: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	59,  // 254: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	199, // 255: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	200, // 256: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	201, // 257: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	202, // 258: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	203, // 259: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	204, // 260: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	205, // 261: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	206, // 262: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	207, // 263: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	208, // 264: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	209, // 265: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	210, // 266: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	211, // 267: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	212, // 268: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	213, // 269: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
+	214, // 270: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	215, // 271: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	216, // 272: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	217, // 273: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	218, // 274: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	219, // 275: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	220, // 276: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	221, // 277: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	222, // 278: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	223, // 279: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	224, // 280: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	225, // 281: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	226, // 282: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	227, // 283: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	228, // 284: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	229, // 285: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	230, // 286: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	231, // 287: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	232, // 288: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
+	233, // 289: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
+	234, // 290: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
+	235, // 291: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	236, // 292: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	237, // 293: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	238, // 294: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	239, // 295: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	240, // 296: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	241, // 297: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	242, // 298: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	243, // 299: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	244, // 300: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	245, // 301: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	246, // 302: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	247, // 303: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	248, // 304: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	249, // 305: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
+	250, // 306: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	251, // 307: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	252, // 308: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	75,  // 309: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	253, // 310: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	254, // 311: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	255, // 312: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	256, // 313: fanfold.v1.Fanfold.AppendStream:output_type -> fanfold.v1.AppendStreamResponse
+	257, // 314: fanfold.v1.Fanfold.ReadStream:output_type -> fanfold.v1.ReadStreamResponse
+	258, // 315: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	259, // 316: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	260, // 317: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	261, // 318: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	262, // 319: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	263, // 320: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	264, // 321: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	265, // 322: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	266, // 323: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	267, // 324: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
+	212, // [212:325] is the sub-list for method output_type
+	99,  // [99:212] is the sub-list for method input_type
 	99,  // [99:99] is the sub-list for extension type_name
 	99,  // [99:99] is the sub-list for extension extendee
 	0,   // [0:99] is the sub-list for field type_name

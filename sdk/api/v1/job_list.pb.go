@@ -254,15 +254,23 @@ func (x *ListJobsRequest) GetWords() []string {
 // BulkOperation is an action on the jobs that match a filter.
 type BulkOperation struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
-	Action string                 `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"`  // CANCEL, RETRY_NOW, RETRY, REWIND, PAUSE, RESUME, DELETE or START
-	Filter *ListJobsRequest       `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`  // without namespace and paging
-	All    bool                   `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`       // required if the filter is empty, and only then allowed
-	From   string                 `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`      // REWIND: as in RetryJobRequest
-	Resend bool                   `protobuf:"varint,5,opt,name=resend,proto3" json:"resend,omitempty"` // REWIND: as in RetryJobRequest
+	Action string                 `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"` // CANCEL, RETRY_NOW, RETRY, REWIND, PAUSE, RESUME, DELETE or START
+	// Without namespace and paging. queue and task match the step that can run, runs, backs off or has
+	// failed the job. A job that has succeeded or was canceled matches if all of its tasks do.
+	Filter *ListJobsRequest `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
+	All    bool             `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`       // required if the filter is empty, and only then allowed
+	From   string           `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`      // REWIND: as in RetryJobRequest
+	Resend bool             `protobuf:"varint,5,opt,name=resend,proto3" json:"resend,omitempty"` // REWIND: as in RetryJobRequest
 	// From a PreviewBulkResponse: leave out the jobs that were submitted after that preview began.
 	Cutoff int64 `protobuf:"varint,6,opt,name=cutoff,proto3" json:"cutoff,omitempty"`
-	// PAUSE, RESUME and DELETE: also the child jobs at any depth, but no detached job or compensation.
-	Descendants   bool `protobuf:"varint,7,opt,name=descendants,proto3" json:"descendants,omitempty"`
+	// DELETE: also the child jobs at any depth, but no detached job or compensation. CANCEL, RETRY,
+	// PAUSE and RESUME always include them.
+	Descendants bool `protobuf:"varint,7,opt,name=descendants,proto3" json:"descendants,omitempty"`
+	// Permits what would otherwise reject a job: compensating jobs outside the selection, abandoning a
+	// compensation, and resuming a job that has paused at a breakpoint.
+	Force         bool     `protobuf:"varint,70,opt,name=force,proto3" json:"force,omitempty"`
+	Answers       *Answers `protobuf:"bytes,90,opt,name=answers,proto3" json:"answers,omitempty"`                    // RETRY, REWIND: for each job; one that needs more is rejected
+	TopLevel      bool     `protobuf:"varint,91,opt,name=top_level,json=topLevel,proto3" json:"top_level,omitempty"` // RETRY: for a child job, retry its top-level job instead, once
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -342,6 +350,27 @@ func (x *BulkOperation) GetCutoff() int64 {
 func (x *BulkOperation) GetDescendants() bool {
 	if x != nil {
 		return x.Descendants
+	}
+	return false
+}
+
+func (x *BulkOperation) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+func (x *BulkOperation) GetAnswers() *Answers {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
+func (x *BulkOperation) GetTopLevel() bool {
+	if x != nil {
+		return x.TopLevel
 	}
 	return false
 }
@@ -595,6 +624,7 @@ type PreviewBulkResponse struct {
 	Unsearched    uint64        `protobuf:"varint,10,opt,name=unsearched,proto3" json:"unsearched,omitempty"`
 	UnsearchedJob string        `protobuf:"bytes,12,opt,name=unsearched_job,json=unsearchedJob,proto3" json:"unsearched_job,omitempty"` // one of them
 	Samples       []*BulkSample `protobuf:"bytes,11,rep,name=samples,proto3" json:"samples,omitempty"`                                  // a few of the jobs that a filter has selected
+	Rejections    []string      `protobuf:"bytes,90,rep,name=rejections,proto3" json:"rejections,omitempty"`                            // the reasons of the first 1,000 rejected jobs; each names its job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -709,6 +739,13 @@ func (x *PreviewBulkResponse) GetUnsearchedJob() string {
 func (x *PreviewBulkResponse) GetSamples() []*BulkSample {
 	if x != nil {
 		return x.Samples
+	}
+	return nil
+}
+
+func (x *PreviewBulkResponse) GetRejections() []string {
+	if x != nil {
+		return x.Rejections
 	}
 	return nil
 }
@@ -848,7 +885,7 @@ type BulkEffect struct {
 	// action also applies to them. NOT_REACHED: they belong to a selected job, but stay as they are.
 	// COMPENSATED: their compensation starts. ABANDONED: their compensation is given up. KEY_PASSED:
 	// they release a key that other jobs wait for. EFFECT_KEPT: a task that waits for another attempt
-	// is not compensated, because the cluster version is below 9.
+	// is not compensated, because the cluster version is below 9. BREAKPOINT: they resume from a breakpoint.
 	Kind          string     `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	IfParentFails bool       `protobuf:"varint,2,opt,name=if_parent_fails,json=ifParentFails,proto3" json:"if_parent_fails,omitempty"`
 	Count         *BulkCount `protobuf:"bytes,3,opt,name=count,proto3" json:"count,omitempty"`
@@ -1226,7 +1263,7 @@ const file_v1_job_list_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
 	"\x0fWhereInputEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd4\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb6\x02\n" +
 	"\rBulkOperation\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x123\n" +
 	"\x06filter\x18\x02 \x01(\v2\x1b.fanfold.v1.ListJobsRequestR\x06filter\x12\x10\n" +
@@ -1234,7 +1271,10 @@ const file_v1_job_list_proto_rawDesc = "" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12\x16\n" +
 	"\x06resend\x18\x05 \x01(\bR\x06resend\x12\x16\n" +
 	"\x06cutoff\x18\x06 \x01(\x03R\x06cutoff\x12 \n" +
-	"\vdescendants\x18\a \x01(\bR\vdescendants\"\xde\x01\n" +
+	"\vdescendants\x18\a \x01(\bR\vdescendants\x12\x14\n" +
+	"\x05force\x18F \x01(\bR\x05force\x12-\n" +
+	"\aanswers\x18Z \x01(\v2\x13.fanfold.v1.AnswersR\aanswers\x12\x1b\n" +
+	"\ttop_level\x18[ \x01(\bR\btopLevel\"\xde\x01\n" +
 	"\x10StartBulkRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x127\n" +
@@ -1253,7 +1293,7 @@ const file_v1_job_list_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12\x12\n" +
 	"\x04jobs\x18\x04 \x03(\tR\x04jobs\x12\x18\n" +
-	"\acounted\x18\x05 \x01(\fR\acounted\"\xce\x03\n" +
+	"\acounted\x18\x05 \x01(\fR\acounted\"\xee\x03\n" +
 	"\x13PreviewBulkResponse\x123\n" +
 	"\tworkflows\x18\x01 \x03(\v2\x15.fanfold.v1.BulkCountR\tworkflows\x12\x18\n" +
 	"\askipped\x18\x02 \x01(\x04R\askipped\x12\x1a\n" +
@@ -1269,7 +1309,10 @@ const file_v1_job_list_proto_rawDesc = "" +
 	" \x01(\x04R\n" +
 	"unsearched\x12%\n" +
 	"\x0eunsearched_job\x18\f \x01(\tR\runsearchedJob\x120\n" +
-	"\asamples\x18\v \x03(\v2\x16.fanfold.v1.BulkSampleR\asamples\"J\n" +
+	"\asamples\x18\v \x03(\v2\x16.fanfold.v1.BulkSampleR\asamples\x12\x1e\n" +
+	"\n" +
+	"rejections\x18Z \x03(\tR\n" +
+	"rejections\"J\n" +
 	"\n" +
 	"BulkSample\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x14\n" +
@@ -1342,6 +1385,7 @@ var file_v1_job_list_proto_goTypes = []any{
 	nil,                         // 14: fanfold.v1.ListJobsRequest.WhereInputEntry
 	(Consistency)(0),            // 15: fanfold.v1.Consistency
 	(*JobTime)(nil),             // 16: fanfold.v1.JobTime
+	(*Answers)(nil),             // 17: fanfold.v1.Answers
 }
 var file_v1_job_list_proto_depIdxs = []int32{
 	15, // 0: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
@@ -1349,21 +1393,22 @@ var file_v1_job_list_proto_depIdxs = []int32{
 	16, // 2: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
 	14, // 3: fanfold.v1.ListJobsRequest.where_input:type_name -> fanfold.v1.ListJobsRequest.WhereInputEntry
 	0,  // 4: fanfold.v1.BulkOperation.filter:type_name -> fanfold.v1.ListJobsRequest
-	1,  // 5: fanfold.v1.StartBulkRequest.operation:type_name -> fanfold.v1.BulkOperation
-	1,  // 6: fanfold.v1.PreviewBulkRequest.operation:type_name -> fanfold.v1.BulkOperation
-	9,  // 7: fanfold.v1.PreviewBulkResponse.workflows:type_name -> fanfold.v1.BulkCount
-	7,  // 8: fanfold.v1.PreviewBulkResponse.effects:type_name -> fanfold.v1.BulkEffects
-	6,  // 9: fanfold.v1.PreviewBulkResponse.samples:type_name -> fanfold.v1.BulkSample
-	8,  // 10: fanfold.v1.BulkEffects.effects:type_name -> fanfold.v1.BulkEffect
-	9,  // 11: fanfold.v1.BulkEffect.count:type_name -> fanfold.v1.BulkCount
-	15, // 12: fanfold.v1.ListBulksRequest.consistency:type_name -> fanfold.v1.Consistency
-	12, // 13: fanfold.v1.ListBulksResponse.bulks:type_name -> fanfold.v1.BulkStatus
-	2,  // 14: fanfold.v1.BulkStatus.request:type_name -> fanfold.v1.StartBulkRequest
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	17, // 5: fanfold.v1.BulkOperation.answers:type_name -> fanfold.v1.Answers
+	1,  // 6: fanfold.v1.StartBulkRequest.operation:type_name -> fanfold.v1.BulkOperation
+	1,  // 7: fanfold.v1.PreviewBulkRequest.operation:type_name -> fanfold.v1.BulkOperation
+	9,  // 8: fanfold.v1.PreviewBulkResponse.workflows:type_name -> fanfold.v1.BulkCount
+	7,  // 9: fanfold.v1.PreviewBulkResponse.effects:type_name -> fanfold.v1.BulkEffects
+	6,  // 10: fanfold.v1.PreviewBulkResponse.samples:type_name -> fanfold.v1.BulkSample
+	8,  // 11: fanfold.v1.BulkEffects.effects:type_name -> fanfold.v1.BulkEffect
+	9,  // 12: fanfold.v1.BulkEffect.count:type_name -> fanfold.v1.BulkCount
+	15, // 13: fanfold.v1.ListBulksRequest.consistency:type_name -> fanfold.v1.Consistency
+	12, // 14: fanfold.v1.ListBulksResponse.bulks:type_name -> fanfold.v1.BulkStatus
+	2,  // 15: fanfold.v1.BulkStatus.request:type_name -> fanfold.v1.StartBulkRequest
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_v1_job_list_proto_init() }

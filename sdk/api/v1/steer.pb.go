@@ -670,10 +670,7 @@ type ForkJobRequest struct {
 	Input   *Value            `protobuf:"bytes,4,opt,name=input,proto3" json:"input,omitempty"`                                                                               // the new job's input; absent: that of the original job
 	Results map[string][]byte `protobuf:"bytes,5,rep,name=results,proto3" json:"results,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // JSON documents that replace the results of earlier steps
 	// ULID of the new job; if "", the server chooses one and the call is not safe to retry
-	NewId string `protobuf:"bytes,6,opt,name=new_id,json=newId,proto3" json:"new_id,omitempty"`
-	// Marks the original as replaced: it leaves the dead-letter queue, and never runs again.
-	// It must have failed or been canceled, and so must an earlier replacement. From cluster version 10.
-	Replace       bool     `protobuf:"varint,7,opt,name=replace,proto3" json:"replace,omitempty"`
+	NewId         string   `protobuf:"bytes,6,opt,name=new_id,json=newId,proto3" json:"new_id,omitempty"`
 	Answers       *Answers `protobuf:"bytes,8,opt,name=answers,proto3" json:"answers,omitempty"`
 	Force         bool     `protobuf:"varint,70,opt,name=force,proto3" json:"force,omitempty"` // replace an attached child job, or fork a job that was replaced before
 	unknownFields protoimpl.UnknownFields
@@ -750,13 +747,6 @@ func (x *ForkJobRequest) GetNewId() string {
 		return x.NewId
 	}
 	return ""
-}
-
-func (x *ForkJobRequest) GetReplace() bool {
-	if x != nil {
-		return x.Replace
-	}
-	return false
 }
 
 func (x *ForkJobRequest) GetAnswers() *Answers {
@@ -1000,10 +990,9 @@ type PreviewRerunResponse struct {
 	Partial bool                   `protobuf:"varint,2,opt,name=partial,proto3" json:"partial,omitempty"` // some child jobs are not listed: the limit is 1,000 of their steps
 	Index   uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	// The texts of the other fields may change. A fork has only warnings.
-	Warnings     []string    `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`                              // such as the effects that it repeats and the compensations that it drops
-	Signals      []string    `protobuf:"bytes,5,rep,name=signals,proto3" json:"signals,omitempty"`                                // the signals that return and are received again; after 100, the number of the others
-	UnsafeRewind bool        `protobuf:"varint,6,opt,name=unsafe_rewind,json=unsafeRewind,proto3" json:"unsafe_rewind,omitempty"` // the rewind may repeat an effect or drop a compensation: do not suggest it
-	Repair       *RepairHint `protobuf:"bytes,7,opt,name=repair,proto3" json:"repair,omitempty"`                                  // for a plain retry, from cluster version 11; absent if no input can be corrected
+	Warnings []string    `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"` // such as the effects that it repeats and the compensations that it drops
+	Signals  []string    `protobuf:"bytes,5,rep,name=signals,proto3" json:"signals,omitempty"`   // the signals that return and are received again; after 100, the number of the others
+	Repair   *RepairHint `protobuf:"bytes,7,opt,name=repair,proto3" json:"repair,omitempty"`     // for a plain retry, from cluster version 11; absent if no input can be corrected
 	// Why the action would be refused without further answers, or "". Its text may change.
 	Refusal       string      `protobuf:"bytes,8,opt,name=refusal,proto3" json:"refusal,omitempty"`
 	Questions     []*Question `protobuf:"bytes,9,rep,name=questions,proto3" json:"questions,omitempty"` // the steps that need an answer; at most 1,000
@@ -1074,13 +1063,6 @@ func (x *PreviewRerunResponse) GetSignals() []string {
 		return x.Signals
 	}
 	return nil
-}
-
-func (x *PreviewRerunResponse) GetUnsafeRewind() bool {
-	if x != nil {
-		return x.UnsafeRewind
-	}
-	return false
 }
 
 func (x *PreviewRerunResponse) GetRepair() *RepairHint {
@@ -1450,20 +1432,19 @@ const file_v1_steer_proto_rawDesc = "" +
 	"\x05input\x18\x03 \x01(\v2\x11.fanfold.v1.ValueR\x05input\x12\x12\n" +
 	"\x04step\x18\x04 \x01(\tR\x04step\x12\x1b\n" +
 	"\tno_effect\x18\x05 \x03(\tR\bnoEffect\x12-\n" +
-	"\aanswers\x18\x06 \x01(\v2\x13.fanfold.v1.AnswersR\aanswers\"\xf0\x02\n" +
+	"\aanswers\x18\x06 \x01(\v2\x13.fanfold.v1.AnswersR\aanswers\"\xdc\x02\n" +
 	"\x0eForkJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12'\n" +
 	"\x05input\x18\x04 \x01(\v2\x11.fanfold.v1.ValueR\x05input\x12A\n" +
 	"\aresults\x18\x05 \x03(\v2'.fanfold.v1.ForkJobRequest.ResultsEntryR\aresults\x12\x15\n" +
-	"\x06new_id\x18\x06 \x01(\tR\x05newId\x12\x18\n" +
-	"\areplace\x18\a \x01(\bR\areplace\x12-\n" +
+	"\x06new_id\x18\x06 \x01(\tR\x05newId\x12-\n" +
 	"\aanswers\x18\b \x01(\v2\x13.fanfold.v1.AnswersR\aanswers\x12\x14\n" +
 	"\x05force\x18F \x01(\bR\x05force\x1a:\n" +
 	"\fResultsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"7\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01J\x04\b\a\x10\b\"7\n" +
 	"\x0fForkJobResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\"\xb9\x02\n" +
@@ -1486,17 +1467,16 @@ const file_v1_steer_proto_rawDesc = "" +
 	"\x05force\x18F \x01(\bR\x05force\x1a:\n" +
 	"\fResultsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xcc\x02\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xad\x02\n" +
 	"\x14PreviewRerunResponse\x12+\n" +
 	"\x05steps\x18\x01 \x03(\v2\x15.fanfold.v1.RerunStepR\x05steps\x12\x18\n" +
 	"\apartial\x18\x02 \x01(\bR\apartial\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1a\n" +
 	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12\x18\n" +
-	"\asignals\x18\x05 \x03(\tR\asignals\x12#\n" +
-	"\runsafe_rewind\x18\x06 \x01(\bR\funsafeRewind\x12.\n" +
+	"\asignals\x18\x05 \x03(\tR\asignals\x12.\n" +
 	"\x06repair\x18\a \x01(\v2\x16.fanfold.v1.RepairHintR\x06repair\x12\x18\n" +
 	"\arefusal\x18\b \x01(\tR\arefusal\x122\n" +
-	"\tquestions\x18\t \x03(\v2\x14.fanfold.v1.QuestionR\tquestions\"~\n" +
+	"\tquestions\x18\t \x03(\v2\x14.fanfold.v1.QuestionR\tquestionsJ\x04\b\x06\x10\a\"~\n" +
 	"\n" +
 	"RepairHint\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x12\n" +

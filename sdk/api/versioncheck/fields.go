@@ -68,4 +68,15 @@ var Fields = NewTable(
 		},
 		Since: 12, Before: Pass, Feature: "an older leader asks no questions",
 	},
+	Row{
+		Fields: []string{
+			"BulkOperation.answers", "BulkOperation.force", "CancelJobRequest.force", "PurgeJobRequest.force",
+			"DiscardJobRequest.force",
+		},
+		Since: 12, Before: Pass, Feature: "an older leader needs no permission",
+	},
+	Row{
+		Fields: []string{"BulkOperation.top_level"}, Since: 12, Before: Pass,
+		Feature: "an older leader retries the selected children, or rejects them",
+	},
 )

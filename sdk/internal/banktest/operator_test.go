@@ -15,8 +15,8 @@ import (
 // The operator runs the retries and rewinds that Fanfold suggests, without judging them. That includes
 // the groups of the dead-letter queue that a problem points to.
 var (
-	retryCommand   = regexp.MustCompile("fanfold job retry (\\w{26})(?: --from '?([^`'-][^`']*?)'?)?( --dry-run)?(?:`|$)")
-	redriveCommand = regexp.MustCompile(`^fanfold dead (?:retry|groups)(?: --workflow (\S+))?( --top-level)?$`)
+	retryCommand = regexp.MustCompile("fanfold job retry (\\w{26})(?: --from '?([^`'-][^`']*?)'?)?( --dry-run)?(?:`|$)")
+	bulkCommand  = regexp.MustCompile(`^fanfold (?:bulk retry|dead groups)(?: --workflow (\S+))?( --top-level)?$`)
 )
 
 // harmlessRewind matches the advice against a rewind that only removes steps without an effect. The
@@ -45,8 +45,15 @@ func (s *shop) makeRounds() {
 
 // follow runs the command in a piece of advice, and reports whether there is one.
 func (s *shop) follow(advice string) bool {
-	if m := redriveCommand.FindStringSubmatch(advice); m != nil {
-		_, err := s.client.StartRedrive(s.ctx, sdk.RedriveConfig{Filter: sdk.DeadFilter{Workflow: m[1]}, TopLevel: m[2] != ""})
+	if m := bulkCommand.FindStringSubmatch(advice); m != nil {
+		// The operator does not wait, because a schedule or a key may hold the operation up.
+		q := &apiv1.StartBulkRequest{Jobs: 100, PeriodMs: 1000, Operation: &apiv1.BulkOperation{
+			Action: "RETRY", Filter: &apiv1.ListJobsRequest{Workflow: m[1], State: "FAILURE"}, TopLevel: m[2] != "",
+		}}
+		err := s.client.Call(s.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+			_, err := api.StartBulk(ctx, q)
+			return err
+		})
 		s.t.Logf("the operator runs %s: %v", m[0], err)
 		return true
 	}

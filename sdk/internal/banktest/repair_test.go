@@ -102,8 +102,7 @@ func TestRepair_PaysEachPayoutExactlyOnce(t *testing.T) {
 		time.Sleep(time.Hour)
 		s.retryInBulk()
 		time.Sleep(time.Hour)
-		_, err := s.client.StartRedrive(s.ctx, sdk.RedriveConfig{})
-		s.must(err)
+		s.retryInBulk()
 		time.Sleep(time.Hour)
 
 		bank.mu.Lock()
@@ -125,7 +124,7 @@ func TestRepair_PaysEachPayoutExactlyOnce(t *testing.T) {
 func (s *shop) replace(id string, p payout) {
 	input := &apiv1.Value{Inline: fmt.Appendf(nil, `{"Trouble":%q,"Account":%q}`, p.Trouble, p.Account)}
 	s.must(s.client.Call(s.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ForkJob(ctx, &apiv1.ForkJobRequest{Id: id, Input: input, Replace: true})
+		_, err := api.ForkJob(ctx, &apiv1.ForkJobRequest{Id: id, Input: input})
 		return err
 	}))
 }

@@ -193,7 +193,7 @@ func (k *ticket) execute(ctx context.Context, api apiv1connect.FanfoldClient, wo
 		})
 	case verb == "job fork":
 		_, err = api.ForkJob(ctx, &apiv1.ForkJobRequest{
-			Id: words[2], From: flag("--from"), Input: input, Replace: true,
+			Id: words[2], From: flag("--from"), Input: input,
 		})
 	case verb == "job set":
 		n, _ := strconv.ParseUint(flag("--tolerate"), 10, 64)

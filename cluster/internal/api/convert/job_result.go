@@ -110,18 +110,6 @@ func ParseDeadFilter(f *apiv1.DeadFilter) (*fsmpb.DeadFilter, error) {
 	return out, cmp.Or(CheckTimestamp("since_ms", f.GetSinceMs()), CheckTimestamp("until_ms", f.GetUntilMs()))
 }
 
-// DeadFilter is the inverse of ParseDeadFilter.
-func DeadFilter(f *fsmpb.DeadFilter) *apiv1.DeadFilter {
-	out := &apiv1.DeadFilter{
-		Workflow: f.GetWorkflow(), Queue: f.GetQueue(), ErrorType: f.GetErrorType(), SinceMs: f.GetSinceMs(),
-		UntilMs: f.GetUntilMs(),
-	}
-	if f.GetFingerprint() != 0 {
-		out.Fingerprint = Fingerprint(f.GetFingerprint())
-	}
-	return out
-}
-
 // Fingerprint formats the fingerprint of an error group.
 func Fingerprint(n uint64) string { return fmt.Sprintf("%016x", n) }
 

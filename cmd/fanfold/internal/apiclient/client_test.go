@@ -270,7 +270,7 @@ func TestUpload_CutsAndSums(t *testing.T) {
 func TestRefused_ANextStepIsGivenWhereTheAnswerNamesNone(t *testing.T) {
 	for code, want := range map[string]string{
 		subcode.UnknownJob:     "see `fanfold job list`",
-		subcode.UnknownRedrive: "see `fanfold dead redrives`",
+		subcode.UnknownRedrive: "see `fanfold bulk list`",
 		subcode.UnknownBatch:   "see `fanfold batch list`",
 		subcode.Other:          "",
 	} {

@@ -175,7 +175,7 @@ func Refused(info *apiv1.ErrorInfo) error {
 var listCommands = map[string]string{
 	subcode.UnknownJob:     "`fanfold job list`",
 	subcode.UnknownBatch:   "`fanfold batch list`",
-	subcode.UnknownRedrive: "`fanfold dead redrives`",
+	subcode.UnknownRedrive: "`fanfold bulk list`",
 }
 
 // notFoundHint returns the next step for a NOT_FOUND error, or "" if it would repeat the message.

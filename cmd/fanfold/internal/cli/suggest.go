@@ -14,7 +14,7 @@ import (
 // must not change or remove anything that exists, and a command that is not listed never appears.
 var harmless = []string{
 	"attempts", "backup", "bench", "completion", "dev", "doctor", "exit-codes", "hash", "help", "jobs", "logs", "map", "mapreduce", "preview",
-	"print", "redrives", "result", "saved", "server", "submit", "table", "tasks", "verify", "version", "versions", "view", "watch",
+	"print", "result", "saved", "server", "submit", "table", "tasks", "verify", "version", "versions", "view", "watch",
 }
 
 // unknownCommand returns the error for a command that does not exist, with suggestions.

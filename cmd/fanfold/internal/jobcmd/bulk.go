@@ -3,7 +3,9 @@ package jobcmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/oklog/ulid/v2"
@@ -30,8 +32,8 @@ type bulkAction struct {
 	appliesTo string
 	done      string // completes "3 jobs were"
 	example   string
-	descends  bool // it takes --descendants
-	finished  bool // it applies to jobs that have finished
+	forces    string // what --force permits; "" if it has no such flag
+	finished  bool   // it applies to jobs that have finished
 }
 
 func (b bulkAction) apiName() string { return strings.ToUpper(strings.ReplaceAll(b.name, "-", "_")) }
@@ -42,7 +44,8 @@ func bulkActionNamed(name string) bulkAction {
 
 var bulkActions = []bulkAction{
 	{
-		name: "cancel", short: "Cancel all matching jobs", done: "canceled", descends: true,
+		name: "cancel", short: "Cancel all matching jobs", done: "canceled",
+		forces:    "also cancel a child job whose parent may then fail and compensate other jobs",
 		appliesTo: "unfinished jobs", example: "--where customer=42",
 	},
 	{
@@ -52,7 +55,7 @@ var bulkActions = []bulkAction{
 	},
 	{
 		name: "retry", short: "Retry all matching jobs that have failed", done: "retried",
-		descends: true, finished: true,
+		finished: true,
 		appliesTo: "failed jobs, or with --state CANCELED to canceled ones, but not to replaced jobs, or to " +
 			"child jobs whose parent has continued without them",
 		example: "--error 'status 401'",
@@ -67,16 +70,18 @@ var bulkActions = []bulkAction{
 		appliesTo: "jobs that wait for their start time", example: "--workflow reminder",
 	},
 	{
-		name: "pause", short: "Pause all matching jobs", done: "paused", descends: true,
+		name: "pause", short: "Pause all matching jobs and their child jobs", done: "paused",
 		appliesTo: "unfinished jobs that are not paused", example: "--workflow order",
 	},
 	{
-		name: "resume", short: "Resume all matching jobs", done: "resumed", descends: true,
+		name: "resume", short: "Resume all matching jobs and their child jobs", done: "resumed",
+		forces:    "also resume jobs that have paused at a breakpoint",
 		appliesTo: "paused jobs, whoever has paused them", example: "--workflow order",
 	},
 	{
 		name: "delete", short: "Permanently delete all matching jobs that have finished", done: "deleted",
-		appliesTo: "finished jobs", example: "--where customer=42", descends: true, finished: true,
+		appliesTo: "finished jobs", example: "--where customer=42", finished: true,
+		forces: "also delete jobs whose stuck compensation is then abandoned",
 	},
 }
 
@@ -87,7 +92,7 @@ func bulkCmd(a *cli.App) *cobra.Command {
 	}
 	cmd.AddCommand(bulkListCmd(a), bulkStopCmd(a))
 	cmd.Example = cli.Examples(
-		"fanfold bulk cancel --where customer=42 --dry-run",
+		"fanfold bulk cancel --where customer=42",
 		"fanfold bulk retry --error 'status 401' --rate 100/s",
 	)
 	return cmd
@@ -112,10 +117,12 @@ func bulkActionCmd(a *cli.App, action bulkAction) *cobra.Command {
 		Use:   action.name + " (FILTER | --all)",
 		Short: action.short,
 		Long: "Applies to " + action.appliesTo + ".\n" +
-			"The filter flags are those of `fanfold job list`. Jobs that are submitted later are not affected.\n" +
+			"The filter flags are those of `fanfold job list`, but --queue and --task match only the step that\n" +
+			"can run, runs, backs off or has failed the job. Jobs that are submitted later are not affected.\n" +
+			"A job that is rejected is skipped and listed, and the command then exits with code 6.\n" +
 			"The command prints the operation's ID and waits for it. The operation runs in the cluster, and\n" +
 			"continues if the command is interrupted; `fanfold bulk stop` ends it.",
-		Example: cli.Examples("fanfold bulk " + action.name + " " + action.example + " --dry-run"),
+		Example: cli.Examples("fanfold bulk " + action.name + " " + action.example),
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := r.parse(cmd); err != nil {
@@ -140,12 +147,21 @@ func bulkActionCmd(a *cli.App, action bulkAction) *cobra.Command {
 	flags.BoolVar(&r.detach, "detach", false, "do not wait for the operation to finish")
 	flags.StringVar(&r.rate, "rate", "5000/s", "maximum rate, in jobs per second, minute or hour: 100/s, 10/m, 5/h")
 	flags.StringVar(&r.request.Reason, "reason", "", "reason to record on the operation")
-	if action.descends {
-		flags.BoolVar(&op.Descendants, "descendants", false,
-			"include child jobs at any depth, except detached ones and compensations; cancel and retry always do")
+	if action.forces != "" {
+		flags.BoolVar(&op.Force, "force", false, action.forces)
 	}
-	if action.name == "rewind" {
+	switch action.name {
+	case "delete":
+		flags.BoolVar(&op.Descendants, "descendants", false,
+			"include child jobs at any depth, except detached ones and compensations")
+	case "retry":
+		flags.BoolVar(&op.TopLevel, "top-level", false, "for a child job, retry its top-level job instead, once")
+		op.Answers = new(apiv1.Answers)
+		answerFlags(cmd, op.Answers, true)
+	case "rewind":
 		rewindFlags(cmd, &op.From, &op.Resend)
+		op.Answers = new(apiv1.Answers)
+		answerFlags(cmd, op.Answers, true)
 	}
 	return cmd
 }
@@ -187,8 +203,21 @@ func (r *bulkRun) parse(cmd *cobra.Command) (err error) {
 	case r.name == "rewind" && op.From == "":
 		return cli.Required(cmd, "from")
 	}
-	r.request.Jobs, r.request.PeriodMs, err = parseRedriveRate(r.rate, maxBulkRate)
+	r.request.Jobs, r.request.PeriodMs, err = parseBulkRate(r.rate)
 	return err
+}
+
+// parseBulkRate parses a rate such as 100/s, 10/m or 5/h.
+func parseBulkRate(text string) (jobs uint32, periodMS int64, err error) {
+	n, unit, _ := strings.Cut(text, "/")
+	count, err := strconv.ParseUint(n, 10, 32)
+	period, ok := map[string]int64{"s": 1000, "m": 60_000, "h": 3_600_000}[unit]
+	if err != nil || !ok || count == 0 || count > maxBulkRate {
+		return 0, 0, exit.Usagef(
+			"invalid --rate %q: expected 1 to %d jobs per second, minute or hour, such as 100/s, 10/m or 5/h",
+			text, maxBulkRate)
+	}
+	return uint32(count), period, nil
 }
 
 func (r *bulkRun) run(ctx context.Context) error {
@@ -200,7 +229,7 @@ func (r *bulkRun) run(ctx context.Context) error {
 	r.warn(ctx, found)
 	if r.dryRun {
 		if found.Rejected > 0 {
-			r.app.Note("%d jobs would be rejected; the last: %s", found.Rejected, output.Plain(found.Rejection))
+			r.app.Note("%d jobs would be rejected", found.Rejected)
 		}
 		summary := "%d jobs would be %s"
 		// Whether a retry is rejected depends on other jobs, at the time when the operation reaches it.
@@ -216,27 +245,43 @@ func (r *bulkRun) run(ctx context.Context) error {
 		return err
 	}
 	err = r.app.Printer().Message(answer, func(rows *output.Rows) { rows.Add(answer.GetId()) })
-	if err != nil || r.detach {
+	switch {
+	case err != nil:
 		return err
+	case !r.detach:
+		return r.follow(ctx, found)
+	case found.Rejected > 0:
+		return exit.With(exit.Conflict, "", fmt.Errorf("the operation has started, but skips %d jobs", found.Rejected))
 	}
-	return r.follow(ctx)
+	return nil
 }
 
 func (r *bulkRun) warn(ctx context.Context, found *statusview.Preview) {
 	if found.Skipped > 0 {
 		r.app.Note("skipping %d matching jobs: %s applies to %s", found.Skipped, r.name, r.appliesTo)
 	}
+	r.listRejections(found)
 	r.app.WarnOfEffects(found)
 	r.noteFilter(found)
 	switch {
-	case !found.LeavesChildren() || r.request.Operation.Descendants:
-	case r.name == "delete" && !r.dryRun:
+	case r.name != "delete" || !found.LeavesChildren() || r.request.Operation.Descendants:
+	case !r.dryRun:
 		r.app.Note("to delete the child jobs afterward, select them with --workflow, or with --part-of and their parent")
 	default:
 		r.app.Note("add --descendants to include the child jobs that are not detached")
 	}
 	if r.finished && r.filter.request.Time != nil && r.filter.time == "" {
 		r.compareTimes(ctx, found.Jobs)
+	}
+}
+
+// listRejections names the jobs that the operation skips, each with its reason.
+func (r *bulkRun) listRejections(found *statusview.Preview) {
+	for _, why := range found.Rejections {
+		fmt.Fprintln(r.app.Err, "rejected:", output.Plain(why))
+	}
+	if more := found.Rejected - uint64(len(found.Rejections)); more > 0 {
+		fmt.Fprintf(r.app.Err, "rejected: %d more jobs\n", more)
 	}
 }
 

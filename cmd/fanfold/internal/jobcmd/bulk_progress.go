@@ -8,28 +8,33 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/dag/wording"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 // follow waits for the operation. It fails unless the action was applied to every selected job.
-func (r *bulkRun) follow(ctx context.Context) error {
+func (r *bulkRun) follow(ctx context.Context, found *statusview.Preview) error {
 	status, err := r.await(ctx)
 	if err != nil {
-		fmt.Fprintf(r.app.Err, "operation %s may still be running: `fanfold bulk list` shows it, "+
-			"and `fanfold bulk stop` ends it\n", r.request.Id)
+		fmt.Fprintf(r.app.Err, "operation %s may still be running: `%s` shows it, and `%s` ends it\n", r.request.Id,
+			wording.Command(r.request.Namespace, "bulk", "list"),
+			wording.Command(r.request.Namespace, "bulk", "stop", r.request.Id))
 		return err
 	}
 	r.app.Note("%d jobs were %s", status.GetDone(), r.done)
 	switch {
 	case status.GetState() == "STOPPED":
 		return errors.New("the operation was stopped before its end")
-	case status.GetRejected() > 0:
+	case status.GetRejected() > 0 && status.GetRejected() == found.Rejected:
+		return exit.With(exit.Conflict, "", fmt.Errorf("%d jobs were rejected, as listed above", found.Rejected))
+	case status.GetRejected() > 0: // some obstacles show only at a job's turn
 		return exit.With(exit.Conflict, "",
 			fmt.Errorf("%d jobs were rejected; the last: %s", status.GetRejected(), status.GetLastRejection()))
 	case status.GetDone() < r.request.Expected:
@@ -114,7 +119,18 @@ func bulkListCmd(a *cli.App) *cobra.Command {
 
 func bulkStopCmd(a *cli.App) *cobra.Command {
 	cmd := a.OnName("stop OPERATION", "Stop a running bulk operation", cobra.NoFileCompletions,
-		stopRedrive(a, "the operation had already finished; see `fanfold bulk list`"))
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.StopRedrive,
+				&apiv1.StopRedriveRequest{Id: id, Namespace: namespace})
+			if err != nil {
+				return err
+			}
+			outcome := "stopped"
+			if answer.GetEnded() {
+				outcome = "the operation had already finished; see `" + wording.Command(namespace, "bulk", "list") + "`"
+			}
+			return a.Printer().Message(answer, func(rows *output.Rows) { rows.Add(outcome) })
+		})
 	cmd.PostRun = func(*cobra.Command, []string) {
 		a.Note("jobs that it has not reached stay as they are; those that waited for the key of a canceled job now run")
 	}

@@ -11,16 +11,17 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/dag/wording"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 func deadCmd(a *cli.App) *cobra.Command {
-	cmd := cli.Group("dead", "Inspect, retry and discard jobs in the dead-letter queue", deadListCmd(a),
-		deadGroupsCmd(a), deadRetryCmd(a), deadDiscardCmd(a), deadRedrivesCmd(a), deadStopCmd(a))
+	cmd := cli.Group("dead", "Inspect the dead-letter queue; `bulk retry` and `bulk delete` act on its jobs",
+		deadListCmd(a), deadGroupsCmd(a))
 	cmd.Example = cli.Examples(
 		"fanfold dead groups",
-		"fanfold dead retry --queue mail --since 24h",
+		"fanfold dead list --queue mail --since 24h",
 	)
 	return cmd
 }
@@ -28,8 +29,6 @@ func deadCmd(a *cli.App) *cobra.Command {
 // deadFlags are the flags that select dead jobs.
 type deadFlags struct {
 	namespace, workflow, queue, errorType, fingerprint, since, until string
-	wait                                                             bool // wait for the redrive to finish
-	dryRun                                                           bool // only count the jobs to discard
 }
 
 func (f *deadFlags) add(cmd *cobra.Command) {
@@ -43,10 +42,6 @@ func (f *deadFlags) add(cmd *cobra.Command) {
 		"only jobs that failed since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
 	userinput.NonEmptyVar(cmd.Flags(), &f.until, "until", "",
 		"only jobs that failed before this time (same formats as --since)")
-}
-
-func (f *deadFlags) empty() bool {
-	return f.workflow == "" && f.queue == "" && f.errorType == "" && f.fingerprint == "" && f.since == "" && f.until == ""
 }
 
 func (f *deadFlags) filter() (*apiv1.DeadFilter, error) {
@@ -131,7 +126,7 @@ func deadGroupsCmd(a *cli.App) *cobra.Command {
 				fmt.Fprintln(a.Err, "results cover only the newest 100,000 dead jobs and the largest 1,000 groups: filter "+
 					"with --since or --workflow")
 			}
-			defer noteMessages(a, answer.GetGroups())
+			defer noteMessages(a, f.namespace, answer.GetGroups())
 			return a.Printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("GROUP", "JOBS", "FIRST", "LAST", "WORKFLOWS", "NEWEST", "ERROR")
 				for _, g := range answer.GetGroups() {
@@ -148,7 +143,7 @@ func deadGroupsCmd(a *cli.App) *cobra.Command {
 
 // noteMessages lists the messages of each group that has several. They go to standard error, because
 // scripts rely on a table with one line for each group.
-func noteMessages(a *cli.App, groups []*apiv1.DeadGroup) {
+func noteMessages(a *cli.App, namespace string, groups []*apiv1.DeadGroup) {
 	mixed := false
 	for _, g := range groups {
 		if len(g.GetMessages()) < 2 {
@@ -161,6 +156,7 @@ func noteMessages(a *cli.App, groups []*apiv1.DeadGroup) {
 		}
 	}
 	if mixed {
-		fmt.Fprintln(a.Err, "\nto retry the jobs with one message: fanfold bulk retry --error 'MESSAGE' --dry-run")
+		fmt.Fprintln(a.Err, "\nto retry the jobs with one message:",
+			wording.Command(namespace, "bulk", "retry", "--error", "MESSAGE"))
 	}
 }

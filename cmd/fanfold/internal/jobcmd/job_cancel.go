@@ -44,6 +44,8 @@ func jobCancelCmd(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&request.Reason, "reason", "", "reason to record on the job")
 	cmd.Flags().BoolVar(&request.NoCompensation, "no-compensation", false,
 		"keep the effects of the job and its child jobs; finally steps still run")
+	cmd.Flags().BoolVar(&request.Force, "force", false,
+		"cancel even if a parent may then fail and compensate other jobs, or if it stops a compensation")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, jobDryRunUsage)
 	return cmd
 }

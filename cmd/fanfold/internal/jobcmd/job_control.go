@@ -191,13 +191,15 @@ func jobChangeCmd(a *cli.App) *cobra.Command {
 }
 
 func jobPurgeCmd(a *cli.App) *cobra.Command {
+	var force bool
 	cmd := onJobWithPreview(a, "delete", "purge ID", "Delete a finished job and its results",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PurgeJob,
-				&apiv1.PurgeJobRequest{Id: id, Namespace: namespace})
+				&apiv1.PurgeJobRequest{Id: id, Namespace: namespace, Force: force})
 			return a.Done(err, "job %s deleted", id)
 		})
 	cmd.Example = cli.Examples("fanfold job purge 01M84AC5")
+	cmd.Flags().BoolVar(&force, "force", false, "delete the job even if that abandons a stuck compensation")
 	cmd.Annotations = cli.DashboardControl("job.delete")
 	return cmd
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/dag/wording"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -35,7 +36,7 @@ const jobDryRunUsage = "show the effects on related jobs, and change nothing"
 func warnOfJob(ctx context.Context, a *cli.App, client *apiclient.Client, namespace string, b bulkAction, id string) {
 	ctx, cancel := context.WithTimeout(ctx, cli.WarningTimeout)
 	defer cancel()
-	b.hintAtChildren(a, a.WarnOfJobs(ctx, client, namespace, b.apiName(), id), id)
+	b.hintAtChildren(a, a.WarnOfJobs(ctx, client, namespace, b.apiName(), id), namespace, id)
 }
 
 func previewJob(
@@ -51,7 +52,10 @@ func previewJob(
 		return err
 	}
 	a.WarnOfEffects(found)
-	b.hintAtChildren(a, found, id)
+	b.hintAtChildren(a, found, namespace, id)
+	if found.NeedsForce() {
+		a.Note("this needs --force")
+	}
 	if found.Rejected > 0 {
 		return a.PrintPreview(cli.Preview{}, "nothing would be %s: %s", b.done, found.Rejection)
 	}
@@ -63,8 +67,12 @@ func previewJob(
 
 // hintAtChildren names the command for the children that an action on a parent leaves out. It still
 // works when the parent has been deleted.
-func (b bulkAction) hintAtChildren(a *cli.App, found *statusview.Preview, parent string) {
+func (b bulkAction) hintAtChildren(a *cli.App, found *statusview.Preview, namespace, parent string) {
+	words := []string{"bulk", b.name, "--part-of", parent}
+	if b.name == "delete" {
+		words = append(words, "--descendants")
+	}
 	if found.LeavesChildren() {
-		a.Note("for its child jobs, use `fanfold bulk %s --part-of %s --descendants`", b.name, parent)
+		a.Note("for its child jobs, use `%s`", wording.Command(namespace, words...))
 	}
 }

@@ -19,8 +19,8 @@ func deadSet(ctx context.Context, client *sdk.Client) (lines []string, err error
 
 // retryAll is Sidekiq::DeadSet.new.retry_all, limited to ten jobs a second so that the retries do
 // not cause another outage.
-func retryAll(ctx context.Context, client *sdk.Client) (id string, err error) {
-	return client.StartRedrive(ctx, sdk.RedriveConfig{
-		Filter: sdk.DeadFilter{Workflow: "mail.welcome"}, Jobs: 10, Period: time.Second,
+func retryAll(ctx context.Context, client *sdk.Client) (*sdk.BulkStatus, error) {
+	return client.Bulk(ctx, sdk.BulkConfig{
+		Action: "RETRY", Filter: sdk.JobFilter{Workflow: "mail.welcome"}, Jobs: 10, Period: time.Second,
 	})
 }

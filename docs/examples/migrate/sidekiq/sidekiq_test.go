@@ -275,14 +275,9 @@ func TestDead_AreRetriedAtARate(t *testing.T) {
 		_, err = retryAll(ctx, client)
 		same(t, err, nil)
 		for _, job := range jobs {
-			for { // Await returns the old failure until the job is redriven
-				got, err := job.Await(ctx)
-				if err == nil {
-					same(t, got, "sent")
-					break
-				}
-				time.Sleep(100 * time.Millisecond)
-			}
+			got, err := job.Await(ctx)
+			same(t, err, nil)
+			same(t, got, "sent")
 		}
 		if d := time.Since(begin); d < 3*time.Second || d > 5*time.Second {
 			t.Errorf("35 jobs at ten a second took %v", d)

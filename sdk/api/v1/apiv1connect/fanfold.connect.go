@@ -11,12 +11,14 @@
 package apiv1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/fanfold/fanfold/sdk/api/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -193,12 +195,8 @@ const (
 	FanfoldListDeadProcedure = "/fanfold.v1.Fanfold/ListDead"
 	// FanfoldListDeadGroupsProcedure is the fully-qualified name of the Fanfold's ListDeadGroups RPC.
 	FanfoldListDeadGroupsProcedure = "/fanfold.v1.Fanfold/ListDeadGroups"
-	// FanfoldStartRedriveProcedure is the fully-qualified name of the Fanfold's StartRedrive RPC.
-	FanfoldStartRedriveProcedure = "/fanfold.v1.Fanfold/StartRedrive"
 	// FanfoldStopRedriveProcedure is the fully-qualified name of the Fanfold's StopRedrive RPC.
 	FanfoldStopRedriveProcedure = "/fanfold.v1.Fanfold/StopRedrive"
-	// FanfoldListRedrivesProcedure is the fully-qualified name of the Fanfold's ListRedrives RPC.
-	FanfoldListRedrivesProcedure = "/fanfold.v1.Fanfold/ListRedrives"
 	// FanfoldStartBulkProcedure is the fully-qualified name of the Fanfold's StartBulk RPC.
 	FanfoldStartBulkProcedure = "/fanfold.v1.Fanfold/StartBulk"
 	// FanfoldPreviewBulkProcedure is the fully-qualified name of the Fanfold's PreviewBulk RPC.
@@ -435,11 +433,8 @@ type FanfoldClient interface {
 	ListDead(context.Context, *v1.ListDeadRequest) (*v1.ListDeadResponse, error)
 	// ListDeadGroups groups the dead-letter queue by error.
 	ListDeadGroups(context.Context, *v1.ListDeadGroupsRequest) (*v1.ListDeadGroupsResponse, error)
-	// StartRedrive retries or discards dead jobs in the background, oldest first, at a limited rate.
-	StartRedrive(context.Context, *v1.StartRedriveRequest) (*v1.StartRedriveResponse, error)
-	// StopRedrive stops a redrive or a bulk operation.
+	// StopRedrive stops a bulk operation, or a redrive that release 0.9 has started.
 	StopRedrive(context.Context, *v1.StopRedriveRequest) (*v1.StopRedriveResponse, error)
-	ListRedrives(context.Context, *v1.ListRedrivesRequest) (*v1.ListRedrivesResponse, error)
 	// StartBulk applies an action to all jobs that match a filter: in the background, oldest first,
 	// and at a limited rate. From cluster version 8.
 	StartBulk(context.Context, *v1.StartBulkRequest) (*v1.StartBulkResponse, error)
@@ -979,22 +974,10 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(fanfoldMethods.ByName("ListDeadGroups")),
 			connect.WithClientOptions(opts...),
 		),
-		startRedrive: connect.NewClient[v1.StartRedriveRequest, v1.StartRedriveResponse](
-			httpClient,
-			baseURL+FanfoldStartRedriveProcedure,
-			connect.WithSchema(fanfoldMethods.ByName("StartRedrive")),
-			connect.WithClientOptions(opts...),
-		),
 		stopRedrive: connect.NewClient[v1.StopRedriveRequest, v1.StopRedriveResponse](
 			httpClient,
 			baseURL+FanfoldStopRedriveProcedure,
 			connect.WithSchema(fanfoldMethods.ByName("StopRedrive")),
-			connect.WithClientOptions(opts...),
-		),
-		listRedrives: connect.NewClient[v1.ListRedrivesRequest, v1.ListRedrivesResponse](
-			httpClient,
-			baseURL+FanfoldListRedrivesProcedure,
-			connect.WithSchema(fanfoldMethods.ByName("ListRedrives")),
 			connect.WithClientOptions(opts...),
 		),
 		startBulk: connect.NewClient[v1.StartBulkRequest, v1.StartBulkResponse](
@@ -1299,9 +1282,7 @@ type fanfoldClient struct {
 	listAttempts       *connect.Client[v1.ListAttemptsRequest, v1.ListAttemptsResponse]
 	listDead           *connect.Client[v1.ListDeadRequest, v1.ListDeadResponse]
 	listDeadGroups     *connect.Client[v1.ListDeadGroupsRequest, v1.ListDeadGroupsResponse]
-	startRedrive       *connect.Client[v1.StartRedriveRequest, v1.StartRedriveResponse]
 	stopRedrive        *connect.Client[v1.StopRedriveRequest, v1.StopRedriveResponse]
-	listRedrives       *connect.Client[v1.ListRedrivesRequest, v1.ListRedrivesResponse]
 	startBulk          *connect.Client[v1.StartBulkRequest, v1.StartBulkResponse]
 	previewBulk        *connect.Client[v1.PreviewBulkRequest, v1.PreviewBulkResponse]
 	listBulks          *connect.Client[v1.ListBulksRequest, v1.ListBulksResponse]
@@ -1996,27 +1977,9 @@ func (c *fanfoldClient) ListDeadGroups(ctx context.Context, req *v1.ListDeadGrou
 	return nil, err
 }
 
-// StartRedrive calls fanfold.v1.Fanfold.StartRedrive.
-func (c *fanfoldClient) StartRedrive(ctx context.Context, req *v1.StartRedriveRequest) (*v1.StartRedriveResponse, error) {
-	response, err := c.startRedrive.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
-}
-
 // StopRedrive calls fanfold.v1.Fanfold.StopRedrive.
 func (c *fanfoldClient) StopRedrive(ctx context.Context, req *v1.StopRedriveRequest) (*v1.StopRedriveResponse, error) {
 	response, err := c.stopRedrive.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
-}
-
-// ListRedrives calls fanfold.v1.Fanfold.ListRedrives.
-func (c *fanfoldClient) ListRedrives(ctx context.Context, req *v1.ListRedrivesRequest) (*v1.ListRedrivesResponse, error) {
-	response, err := c.listRedrives.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -2515,11 +2478,8 @@ type FanfoldHandler interface {
 	ListDead(context.Context, *v1.ListDeadRequest) (*v1.ListDeadResponse, error)
 	// ListDeadGroups groups the dead-letter queue by error.
 	ListDeadGroups(context.Context, *v1.ListDeadGroupsRequest) (*v1.ListDeadGroupsResponse, error)
-	// StartRedrive retries or discards dead jobs in the background, oldest first, at a limited rate.
-	StartRedrive(context.Context, *v1.StartRedriveRequest) (*v1.StartRedriveResponse, error)
-	// StopRedrive stops a redrive or a bulk operation.
+	// StopRedrive stops a bulk operation, or a redrive that release 0.9 has started.
 	StopRedrive(context.Context, *v1.StopRedriveRequest) (*v1.StopRedriveResponse, error)
-	ListRedrives(context.Context, *v1.ListRedrivesRequest) (*v1.ListRedrivesResponse, error)
 	// StartBulk applies an action to all jobs that match a filter: in the background, oldest first,
 	// and at a limited rate. From cluster version 8.
 	StartBulk(context.Context, *v1.StartBulkRequest) (*v1.StartBulkResponse, error)
@@ -3055,22 +3015,10 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(fanfoldMethods.ByName("ListDeadGroups")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldStartRedriveHandler := connect.NewUnaryHandlerSimple(
-		FanfoldStartRedriveProcedure,
-		svc.StartRedrive,
-		connect.WithSchema(fanfoldMethods.ByName("StartRedrive")),
-		connect.WithHandlerOptions(opts...),
-	)
 	fanfoldStopRedriveHandler := connect.NewUnaryHandlerSimple(
 		FanfoldStopRedriveProcedure,
 		svc.StopRedrive,
 		connect.WithSchema(fanfoldMethods.ByName("StopRedrive")),
-		connect.WithHandlerOptions(opts...),
-	)
-	fanfoldListRedrivesHandler := connect.NewUnaryHandlerSimple(
-		FanfoldListRedrivesProcedure,
-		svc.ListRedrives,
-		connect.WithSchema(fanfoldMethods.ByName("ListRedrives")),
 		connect.WithHandlerOptions(opts...),
 	)
 	fanfoldStartBulkHandler := connect.NewUnaryHandlerSimple(
@@ -3447,12 +3395,8 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldListDeadHandler.ServeHTTP(w, r)
 		case FanfoldListDeadGroupsProcedure:
 			fanfoldListDeadGroupsHandler.ServeHTTP(w, r)
-		case FanfoldStartRedriveProcedure:
-			fanfoldStartRedriveHandler.ServeHTTP(w, r)
 		case FanfoldStopRedriveProcedure:
 			fanfoldStopRedriveHandler.ServeHTTP(w, r)
-		case FanfoldListRedrivesProcedure:
-			fanfoldListRedrivesHandler.ServeHTTP(w, r)
 		case FanfoldStartBulkProcedure:
 			fanfoldStartBulkHandler.ServeHTTP(w, r)
 		case FanfoldPreviewBulkProcedure:
@@ -3836,16 +3780,8 @@ func (UnimplementedFanfoldHandler) ListDeadGroups(context.Context, *v1.ListDeadG
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListDeadGroups is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) StartRedrive(context.Context, *v1.StartRedriveRequest) (*v1.StartRedriveResponse, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.StartRedrive is not implemented"))
-}
-
 func (UnimplementedFanfoldHandler) StopRedrive(context.Context, *v1.StopRedriveRequest) (*v1.StopRedriveResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.StopRedrive is not implemented"))
-}
-
-func (UnimplementedFanfoldHandler) ListRedrives(context.Context, *v1.ListRedrivesRequest) (*v1.ListRedrivesResponse, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListRedrives is not implemented"))
 }
 
 func (UnimplementedFanfoldHandler) StartBulk(context.Context, *v1.StartBulkRequest) (*v1.StartBulkResponse, error) {
