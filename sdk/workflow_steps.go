@@ -159,9 +159,9 @@ func addFold(in anchor, at string, leaf, merge *taskDef, opts []FoldOption) anch
 // compensation job, and has another [Key] there. If it fails in a job that has otherwise succeeded,
 // the job fails.
 //
-// A retry of the job runs the task again at its end, but keeps the steps that have succeeded. If a
-// retry needs what the task cleans up, also give the step that creates it a compensation
-// ([WithUndo]), so that the retry creates it again.
+// A retry of the job runs the task again at its end. If it would keep steps that have succeeded, it
+// needs [Answers], because the task may have released what those have set up. To have a retry create
+// that again, give the step that creates it a compensation ([WithUndo]).
 func Finally[In, Out any](in Ref[In], task *Task[In, Out], opts ...StepOption) {
 	addFinally(in.at, caller(1), task.def, opts)
 }

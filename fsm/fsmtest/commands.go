@@ -232,9 +232,11 @@ func Bind(job record.JobID, version string) *fsmpb.Command {
 // empty.
 func ChangeInput(job record.JobID, step, input string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_ChangeInput{
-		ChangeInput: &fsmpb.ChangeInput{Job: job[:], Step: step, Input: Inline(input)},
+		ChangeInput: &fsmpb.ChangeInput{Job: job[:], Step: step, Input: Inline(input), Answers: sameKeys},
 	}}
 }
+
+var sameKeys = &fsmpb.Answers{SameKey: []string{"*"}}
 
 // Signal returns the command that sends the signal "go" to a job, or to a subject if job is zero.
 func Signal(job record.JobID, subject, key, value string) *fsmpb.Command {

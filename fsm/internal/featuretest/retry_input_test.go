@@ -19,7 +19,7 @@ import (
 )
 
 func retryWith(id record.JobID, input string) *fsmpb.Command {
-	c := fsmtest.Retry(id)
+	c := fsmtest.RetryAnswering(id, nil)
 	c.GetRetryJob().Input = []byte(input)
 	return c
 }

@@ -203,7 +203,7 @@ func (w *repeatsWalk) resumesUnchanged(j *job.Job, i uint32, effects []Effect, a
 		return false
 	}
 	e := effects[0] // any others are under earlier keys, or of further items
-	return e.mayKeepKey && !e.Certain && !e.isEarlier
+	return e.mayKeepKey && !e.Certain && !e.isEarlier && !slices.Contains(w.answers.Repeat, e.Label)
 }
 
 // finally examines a finally step. It is meant to repeat, but may have released what the kept steps have set up.

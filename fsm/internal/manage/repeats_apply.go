@@ -113,6 +113,6 @@ func isCarried(t *txn.Tx, c *job.Job) bool {
 	}
 	p := t.Job(at.Job)
 	carried := p.ReadCarried(t, at.Step, job.ReadJournal(t, p.Ref(at.Step)))
-	isThis := func(id record.JobID) bool { return id == c.ID }
-	return p.State != record.JobSuccess && slices.ContainsFunc(slices.Collect(maps.Values(carried.Calls)), isThis)
+	// Order-independent: it only looks for one value.
+	return p.State != record.JobSuccess && slices.Contains(slices.Collect(maps.Values(carried.Calls)), c.ID)
 }

@@ -140,7 +140,8 @@ func (w *world) apply(c *Command) {
 		}
 	case "change":
 		untouched := !slices.ContainsFunc(j.steps, func(s *step) bool { return s.state != blocked || s.tasks != nil })
-		if accepted(untouched && !j.ended() && c.Step == "" && j.compensates == nil, !j.ended()) {
+		isRead := slices.ContainsFunc(j.steps, func(s *step) bool { return s.Reads(dag.OpInput) })
+		if accepted(untouched && isRead && !j.ended() && c.Step == "" && j.compensates == nil, !j.ended()) {
 			w.changeInput(j, s, c.Value)
 		}
 	case "set-parallel":

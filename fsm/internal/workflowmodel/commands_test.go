@@ -11,7 +11,6 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/internal/deadletter"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
@@ -230,13 +229,11 @@ func (d *driver) manage(j *trackedJob, a action, m workflowmodel.Command) []comm
 	switch a.Verb {
 	case "cancel":
 		return one(fsmtest.Cancel(id), m)
-	case "retry":
+	case "retry", "redrive":
+		m.Verb = "retry"
 		all := one(fsmtest.Retry(id), m)
 		all[0].answered = func(txn.Answer) { j.retriedAlone = true }
 		return all
-	case "redrive":
-		j.retriedAlone = true
-		return d.redrive(j, m)
 	case "fork":
 		return d.fork(j, a, m)
 	case "purge", "discard-job":
@@ -276,30 +273,6 @@ func (d *driver) manage(j *trackedJob, a action, m workflowmodel.Command) []comm
 		return append([]command{{entry: &fsmpb.Command{Kind: &fsmpb.Command_CreateLink{CreateLink: link}}}}, one(use, m)...)
 	}
 	panic(fmt.Errorf("the script has the unknown verb %q", a.Verb))
-}
-
-// redrive retries a job through the dead-letter queue, if it is the only one of its workflow there.
-func (d *driver) redrive(j *trackedJob, m workflowmodel.Command) []command {
-	if j.state != "FAILURE" || j.purged || slices.ContainsFunc(d.jobs, func(o *trackedJob) bool {
-		return o != j && o.state == "FAILURE" && o.view.Workflow == j.view.Workflow
-	}) {
-		return nil
-	}
-	id := d.newID()
-	filter := &fsmpb.DeadFilter{Workflow: j.view.Workflow, SinceMs: j.view.CreatedMS}
-	m.Verb = "retry"
-	all := one(&fsmpb.Command{Kind: &fsmpb.Command_StartRedrive{
-		StartRedrive: &fsmpb.StartRedrive{Id: id[:], Namespace: "default", Filter: filter},
-	}}, m)
-	all[0].idle = func(round *workflowmodel.Round) {
-		v := d.View()
-		defer v.Close()
-		redrives := must(v.Redrives("default"))
-		r := redrives[slices.IndexFunc(redrives, func(r deadletter.RedriveView) bool { return r.ID == id })]
-		round.Commands[0].Accepted = r.Done > 0
-		d.apply(&fsmpb.Command{Kind: &fsmpb.Command_StopRedrive{StopRedrive: &fsmpb.StopRedrive{Id: id[:], Namespace: "default"}}})
-	}
-	return all
 }
 
 // fork does what the API does: it reads the new job from the state, and submits it.

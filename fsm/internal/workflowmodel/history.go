@@ -160,10 +160,10 @@ func (w *world) grant(g *Grant) {
 		differ("%s %s[%d] has a checkpoint: %v, want %v", g.Job, g.Step, g.Shard, g.Saved, t.saved)
 	case t.key != "" && g.Key != t.key:
 		differ("%s %s[%d] has the key %s, want %s as before", g.Job, g.Step, g.Shard, g.Key, t.key)
-	case t.key == "" && w.usedKeys[g.Key]:
+	case t.key == "" && !w.mayUseKey(g.Key, s, input):
 		differ("%s %s[%d] has the key %s again, want a new one", g.Job, g.Step, g.Shard, g.Key)
 	}
-	w.usedKeys[g.Key] = true
+	w.usedKeys[g.Key] = t
 	t.key = g.Key
 	t.input = input
 	t.state = running
@@ -181,6 +181,13 @@ func (w *world) grant(g *Grant) {
 	if s.Undo != nil {
 		w.standing[t.key] = true
 	}
+}
+
+// mayUseKey reports whether a task that starts clean may have a key: a new one, or that of a failed task
+// with the same input, unless that was compensated.
+func (w *world) mayUseKey(key string, s *step, input any) bool {
+	old := w.usedKeys[key]
+	return old == nil || (old.state != ok && equal(old.input, input) && (s.Undo == nil || w.standing[key]))
 }
 
 func (w *world) runnable(g *Grant) (*step, *task) {

@@ -15,8 +15,8 @@ type world struct {
 	leases       []*lease
 	signals      []*signal // all that were accepted, in order
 	pausedQueues map[string]bool
-	usedKeys     map[string]bool
-	standing     map[string]bool // idempotency keys of the tasks whose effects are not compensated
+	usedKeys     map[string]*task // the latest one with each key
+	standing     map[string]bool  // idempotency keys of the tasks whose effects are not compensated
 	seen         map[string]JobState
 	graphs       map[string]*dag.Graph // decoded, by text; shared by all replays of a history
 	sequence     int                   // orders the waits for signals
@@ -34,7 +34,7 @@ type world struct {
 
 func newWorld(choices map[point]int, graphs map[string]*dag.Graph) *world {
 	return &world{
-		byName: map[string]*job{}, pausedQueues: map[string]bool{}, usedKeys: map[string]bool{},
+		byName: map[string]*job{}, pausedQueues: map[string]bool{}, usedKeys: map[string]*task{},
 		standing: map[string]bool{}, seen: map[string]JobState{}, choices: choices,
 		postponed: map[any]bool{}, lagging: map[any]bool{}, graphs: graphs, asked: map[string]int{},
 	}

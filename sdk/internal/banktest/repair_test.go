@@ -3,7 +3,6 @@ package banktest
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -96,7 +95,7 @@ func TestRepair_PaysEachPayoutExactlyOnce(t *testing.T) {
 				t.Errorf("%s: the corrected retry returns %v", trouble, err)
 			}
 			if trouble == "lost request" { // the bank has confirmed that it does not know the key
-				s.replace(id, corrected)
+				s.replace(id, corrected, "pay")
 			}
 		}
 		time.Sleep(time.Hour)
@@ -121,13 +120,9 @@ func TestRepair_PaysEachPayoutExactlyOnce(t *testing.T) {
 	})
 }
 
-// replace forks a job as the dashboard does.
-func (s *shop) replace(id string, p payout) {
-	input := &apiv1.Value{Inline: fmt.Appendf(nil, `{"Trouble":%q,"Account":%q}`, p.Trouble, p.Account)}
-	s.must(s.client.Call(s.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ForkJob(ctx, &apiv1.ForkJobRequest{Id: id, Input: input, Replace: true})
-		return err
-	}))
+func (s *shop) replace(id string, p payout, noEffect ...string) {
+	_, err := s.client.Fork(s.ctx, id, "", sdk.WithInput(p), sdk.WithAnswers(sdk.Answers{NoEffect: noEffect}))
+	s.must(err)
 }
 
 func (s *shop) retryInBulk() {

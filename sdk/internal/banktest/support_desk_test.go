@@ -34,6 +34,7 @@ type ticket struct {
 	shape   shape
 	order   purchase
 	job     string
+	forks   []string
 	keyed   bool
 	tooLate bool // a lookup has shown that the parcel has left with the wrong postcode
 	history []string
@@ -193,7 +194,7 @@ func (k *ticket) execute(ctx context.Context, api apiv1connect.FanfoldClient, wo
 		})
 	case verb == "job fork":
 		_, err = api.ForkJob(ctx, &apiv1.ForkJobRequest{
-			Id: words[2], From: flag("--from"), Input: input, Replace: true,
+			Id: words[2], From: flag("--from"), Input: input,
 		})
 	case verb == "job set":
 		n, _ := strconv.ParseUint(flag("--tolerate"), 10, 64)

@@ -60,12 +60,17 @@ type store struct {
 	online   map[int]bool    // the order's responses arrive again
 	books    map[string]*booking
 	faults   []string
+	ignored  map[int][]string // the changed requests under old keys, by order; nil if they do not count
 }
 
 func (s *store) book(ctx context.Context, order int, what, value string) error {
+	return s.bookUnder(sdk.Key(ctx), order, what, value)
+}
+
+func (s *store) bookUnder(key string, order int, what, value string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	key, t := sdk.Key(ctx), s.troubles[order]
+	t := s.troubles[order]
 	first := &booking{order: order, what: what, value: value}
 	switch {
 	case value != wrongZip:
@@ -76,6 +81,9 @@ func (s *store) book(ctx context.Context, order int, what, value string) error {
 	}
 	if s.books[key] == nil {
 		s.books[key] = first
+	}
+	if b := s.books[key]; s.ignored != nil && b.answer == nil && b.value != value {
+		s.ignored[order] = append(s.ignored[order], "the bank has ignored another request under "+key)
 	}
 	if value == wrongZip && !s.online[order] {
 		return t.err
@@ -149,6 +157,7 @@ type catalog struct {
 	*store
 	check, payTask, shipTask, charge, dispatch *sdk.Task[purchase, purchase]
 	sendTask                                   *sdk.Task[delivery, delivery]
+	void                                       *sdk.Task[string, bool]
 	chain                                      *sdk.Workflow[purchase, purchase]
 }
 
