@@ -12,7 +12,6 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
-	"github.com/fanfold/fanfold/sdk/durable"
 )
 
 func (w *world) retryWarnings(id string) string {
@@ -30,29 +29,18 @@ func declinedAfter(done sdk.Ref[string]) sdk.Ref[int] {
 	return sdk.Then(sdk.Const(done, 0), decline, sdk.After(done))
 }
 
-func TestAdvice_PreviewsTheRetryOfAnAtMostOnceCompensation(t *testing.T) {
+func TestAdvice_AsksBeforeAnAtMostOnceCompensationRunsAgain(t *testing.T) {
 	inWorld(t, func(w *world) {
 		charge := w.compensated("charge", errors.New("the response was lost"), sdk.AtMostOnce())
 		flat := sdk.NewWorkflow("flat", func(in sdk.Ref[string]) sdk.Ref[int] {
 			return declinedAfter(sdk.Then(in, charge))
 		})
-		calling := durable.Define("calling", func(ctx context.Context, in string) (int, error) {
-			_, _ = durable.Call(ctx, charge, in)
-			return 0, errDeclined
-		})
-		w.serve(flat, calling)
-		jobs := map[string]*sdk.Job[int]{"flat": submit(w, flat, ""), "calling": submit(w, calling, "")}
-		for name, job := range jobs {
-			wantFailure(w, job)
-			w.wantMention("the problems", w.problems(),
-				"NOT_COMPENSATED: fanfold bulk retry --workflow "+name+".undo --dry-run")
-			e, err := w.Client().Explain(w.ctx, job.ID())
-			w.must(err)
-			compensation := e.Chain[0].Id
-			w.wantMention("the explanation", e.Reasons, "`fanfold job retry "+compensation+" --dry-run`")
-			w.wantMention("the dry run", w.retryWarnings(compensation), "restarts at-most-once tasks")
-			w.wantMention("the refusal", w.Client().Retry(w.ctx, job.ID()), compensation, "--dry-run")
-		}
+		w.serve(flat)
+		job := submit(w, flat, "")
+		wantFailure(w, job)
+		status, err := w.Client().Status(w.ctx, job.ID())
+		w.must(err)
+		w.wantQuestion(w.Client().Retry(w.ctx, status.Undo.Id), "it runs at most once")
 	})
 }
 

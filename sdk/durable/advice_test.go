@@ -3,7 +3,6 @@ package durable_test
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -14,8 +13,6 @@ import (
 	"github.com/fanfold/fanfold/sdk/durable"
 )
 
-var offeredRewind = regexp.MustCompile("`fanfold job retry \\w{26} --from ")
-
 func (w *world) wantMention(what string, text any, parts ...string) {
 	w.Helper()
 	for _, part := range parts {
@@ -25,25 +22,18 @@ func (w *world) wantMention(what string, text any, parts ...string) {
 	}
 }
 
-// wantAdvice checks that a rewind is offered exactly if it does no harm, and that the explanation,
-// both dry runs and the rewind itself name the harm.
+// wantAdvice checks that a rewind is refused exactly if it could do harm, and that its dry run says the same.
 func (w *world) wantAdvice(id, from string, harm ...string) {
 	w.Helper()
-	e, err := w.Client().Explain(w.ctx, id)
-	w.must(err)
 	plan := ask(w, apiv1connect.FanfoldClient.PreviewRerun, &apiv1.PreviewRerunRequest{Id: id, RetryFrom: from})
-	bulk := ask(w, apiv1connect.FanfoldClient.PreviewBulk, &apiv1.PreviewBulkRequest{
-		Operation: &apiv1.BulkOperation{Action: "REWIND", From: from, All: true},
-	})
-	safe := len(harm) == 0
-	if offeredRewind.MatchString(e.String()) != safe || plan.UnsafeRewind == safe || (bulk.Warned == 0) != safe {
-		w.Errorf("safe is %t, but the explanation is %v\nand the dry runs are %v\nand %v", safe, e, plan, bulk)
+	err := w.Client().RetryFrom(w.ctx, id, from)
+	if len(harm) == 0 {
+		w.must(err)
+		return
 	}
-	w.wantMention("the explanation", e, harm...)
-	w.wantMention("the dry run", plan.Warnings, harm...)
-	w.wantMention("the bulk dry run", bulk.LastWarning, harm...)
-	done := ask(w, apiv1connect.FanfoldClient.RetryJob, &apiv1.RetryJobRequest{Id: id, From: from})
-	w.wantMention("the rewind's note", done.Note, harm...)
+	w.wantQuestion(err, append(harm, plan.Refusal)...)
+	w.wantMention("the dry run", plan.Refusal, harm...)
+	w.must(w.Client().RetryFrom(w.ctx, id, from, anyway))
 }
 
 func TestAdvice_OffersAHeldJobOnlyASafeRewind(t *testing.T) {
@@ -56,22 +46,19 @@ func TestAdvice_OffersAHeldJobOnlyASafeRewind(t *testing.T) {
 			removed: func(ctx context.Context) {
 				_, _ = durable.Step(ctx, "refund", func(context.Context) (int, error) { return 0, nil })
 			},
-			harm: []string{"effects stay", "step refund (entry 3, succeeded)"},
+			harm: []string{"step refund: it has succeeded"},
 		},
 		"successful call": {
 			removed: func(ctx context.Context) { _, _ = durable.Call(ctx, double, 1) },
-			harm:    []string{"call double#2 (entry 3, succeeded)"},
+			harm:    []string{"step double#2: it has succeeded"},
 		},
-		"running call": {
-			removed: func(ctx context.Context) { durable.Start(ctx, nap, 60) },
-			harm:    []string{"call nap (entry 3, may have had an effect)"},
-		},
+		"a call that only sleeps": {removed: func(ctx context.Context) { durable.Start(ctx, nap, 60) }},
 		"compensation": {
 			removed: func(ctx context.Context) {
 				compensate(ctx, "charge", double, 1)
 				_, _ = durable.Step(ctx, "charge", func(context.Context) (int, error) { return 0, nil })
 			},
-			harm: []string{"drops", "compensation double#2 (entry 3)"},
+			harm: []string{"step charge: it has succeeded"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -124,11 +111,11 @@ func TestAdvice_CountsTheCallsOfACallerThatIsRewoundToo(t *testing.T) {
 		w.serve(top, child)
 		job := submit(w, top, 0)
 		wantFailure(w, job)
-		w.wantAdvice(w.journal(job.ID()).Entries[0].Job, "ship", "call double (entry 2 of job "+job.ID())
+		w.wantAdvice(w.journal(job.ID()).Entries[0].Job, "ship", "step double: ", "step child/alert: ")
 	})
 }
 
-func TestAdvice_WithholdsAResendThatDropsACompensation(t *testing.T) {
+func TestAdvice_AsksBeforeARewindDropsTheCompensationOfAMessage(t *testing.T) {
 	inWorld(t, func(w *world) {
 		receiver := durable.Define("receiver", func(ctx context.Context, _ int) (int, error) {
 			durable.Sleep(ctx, time.Hour)
@@ -148,11 +135,11 @@ func TestAdvice_WithholdsAResendThatDropsACompensation(t *testing.T) {
 		job := submit(w, sender(1), 0)
 		time.Sleep(time.Second)
 		w.must(worker.Stop())
-		w.must(w.Client().RetryFrom(w.ctx, job.ID(), "1"))
+		w.wantQuestion(w.Client().RetryFrom(w.ctx, job.ID(), "1"), "step send proceed: ")
+		w.must(w.Client().RetryFrom(w.ctx, job.ID(), "1", sameKeys))
 		w.serve(sender(2))
 		time.Sleep(time.Second)
 		w.wantHeld(job.ID(), "stays in effect")
-		w.wantAdvice(job.ID(), "2", "compensation double (entry 1)")
 	})
 }
 
@@ -178,18 +165,14 @@ func TestAdvice_APlainRetryNamesWhatWasNotCompensated(t *testing.T) {
 		w.send(job.ID(), 2)
 		wantFailure(w, job)
 		plan := ask(w, apiv1connect.FanfoldClient.PreviewRerun, &apiv1.PreviewRerunRequest{Id: job.ID()})
-		if fmt.Sprint(plan.Signals) != "[proceed (entry 4)]" || strings.Contains(fmt.Sprint(plan.Warnings), "charge") {
+		if fmt.Sprint(plan.Signals) != "[proceed (entry 4)]" || strings.Contains(plan.Refusal, "charge") {
 			w.Errorf("the dry run is %v", plan)
 		}
-		w.wantMention("the list of problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow f --dry-run")
-		done := ask(w, apiv1connect.FanfoldClient.RetryJob, &apiv1.RetryJobRequest{Id: job.ID()})
-		for _, text := range []any{plan.Warnings, done.Note} {
-			w.wantMention("the warning", text, "call loop (entry 5, succeeded)", "earlier runs: 2")
-		}
+		w.wantQuestion(w.Client().Retry(w.ctx, job.ID()), "step loop: it has continued as new")
 	})
 }
 
-func TestAdvice_WithholdsTheRewindOfAStepThatBecameACall(t *testing.T) {
+func TestAdvice_AsksAboutTheRewindOfAStepThatBecameACall(t *testing.T) {
 	inWorld(t, func(w *world) {
 		version := func(charge func(context.Context)) *sdk.Task[int, int] {
 			return durable.Define("f", func(ctx context.Context, _ int) (int, error) {
@@ -205,11 +188,11 @@ func TestAdvice_WithholdsTheRewindOfAStepThatBecameACall(t *testing.T) {
 		w.serve(version(func(ctx context.Context) { _, _ = durable.Call(ctx, double, 1) }))
 		w.send(job.ID(), 7)
 		time.Sleep(time.Second)
-		w.wantAdvice(job.ID(), "1", "step double (entry 1, succeeded)")
+		w.wantAdvice(job.ID(), "1", "step double: it has succeeded")
 	})
 }
 
-func TestAdvice_WithholdsTheRewindOfARenamedStepThatHasBegun(t *testing.T) {
+func TestAdvice_AsksAboutTheRewindOfARenamedStepThatHasBegun(t *testing.T) {
 	inWorld(t, func(w *world) {
 		version := func(step string) *sdk.Task[int, int] {
 			return durable.Define("f", func(ctx context.Context, _ int) (int, error) {
@@ -224,7 +207,7 @@ func TestAdvice_WithholdsTheRewindOfARenamedStepThatHasBegun(t *testing.T) {
 		w.must(worker.Stop())
 		w.serve(version("pay"))
 		time.Sleep(2 * time.Minute)
-		w.wantAdvice(job.ID(), "1", "step charge (entry 1, may have had an effect)")
+		w.wantAdvice(job.ID(), "1", "step charge: it has begun")
 	})
 }
 
@@ -245,7 +228,7 @@ func TestAdvice_OffersAFailedJobARewindThatRemovesOnlyFailures(t *testing.T) {
 	})
 }
 
-func TestAdvice_WithholdsARewindThatMayChangeTheInputOfAFailedStep(t *testing.T) {
+func TestAdvice_AsksAboutARewindThatMayChangeTheInputOfAFailedStep(t *testing.T) {
 	inWorld(t, func(w *world) {
 		fail := func(context.Context) (int, error) { return 0, sdk.Permanent(errDeclined) }
 		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
@@ -257,7 +240,7 @@ func TestAdvice_WithholdsARewindThatMayChangeTheInputOfAFailedStep(t *testing.T)
 		w.serve(f)
 		job := submit(w, f, 0)
 		wantFailure(w, job)
-		w.wantAdvice(job.ID(), "1", "happened: step refund (entry 2, may have had an effect)")
+		w.wantAdvice(job.ID(), "1", "changed: step refund: it was not clearly rejected")
 	})
 }
 
@@ -279,14 +262,14 @@ func TestAdvice_NamesWhatACompensationHasLeftInEffect(t *testing.T) {
 		job := submit(h.world, top, "ok")
 		wantFailure(h.world, job)
 		plan := ask(h.world, apiv1connect.FanfoldClient.PreviewRerun, &apiv1.PreviewRerunRequest{Id: job.ID()})
-		h.wantMention("the dry run", plan.Warnings, "call double (entry 1 of", "step wire of", "step payout (entry 2")
-		if text := fmt.Sprint(plan.Warnings); strings.Contains(text, "book") || strings.Contains(text, "decline") {
+		h.wantMention("the dry run", plan.Refusal, "step inner/double: ", "step inner/graph/wire: ", "step payout: ")
+		if text := plan.Refusal; strings.Contains(text, "book") || strings.Contains(text, "decline") {
 			h.Errorf("the dry run names work that is compensated or has failed: %s", text)
 		}
 	})
 }
 
-func TestAdvice_WithholdsARewindThatGivesAFailedStepANewKey(t *testing.T) {
+func TestAdvice_AsksAboutARewindThatGivesAFailedStepANewKey(t *testing.T) {
 	inHotel(t, func(h *hotel) {
 		f := durable.Define("f", func(ctx context.Context, in string) (float64, error) {
 			_, err := durable.Step(ctx, "wire", func(ctx context.Context) (float64, error) {
@@ -300,6 +283,6 @@ func TestAdvice_WithholdsARewindThatGivesAFailedStepANewKey(t *testing.T) {
 		wantFailure(h.world, job)
 		plan := ask(h.world, apiv1connect.FanfoldClient.PreviewRerun,
 			&apiv1.PreviewRerunRequest{Id: job.ID(), RetryFrom: "wire"})
-		h.wantMention("the dry run", plan, "unsafe_rewind", "step wire (entry 1, may have had an effect)")
+		h.wantMention("the dry run", plan.Refusal, "step wire: it was not clearly rejected")
 	})
 }

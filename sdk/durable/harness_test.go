@@ -21,6 +21,9 @@ import (
 var (
 	errDeclined = sdk.DeclareError("durable_test.declined", errors.New("declined"))
 
+	anyway   = sdk.Answers{Repeat: []string{"*"}}
+	sameKeys = sdk.Answers{SameKey: []string{"*"}}
+
 	proceed = sdk.NewSignal[int]("proceed")
 	double  = sdk.NewTask("double", func(_ context.Context, n int) (int, error) { return 2 * n, nil })
 	decline = sdk.NewTask("decline", func(context.Context, int) (int, error) { return 0, sdk.NoEffect(errDeclined) })

@@ -30,12 +30,18 @@ func (r *effectsReader) journal(j *job.Job, i uint32, in scope) journalReader {
 	f.entries = make([]*job.Entry, f.h.Count+1)
 	r.left -= len(f.entries)
 	compensated := j.Steps[i].Compensated() || r.willCompensate
+	ownEntries := map[string]bool{}
 	ahead := false // a compensation waits for the next step or call
 	for n := uint64(1); n <= f.h.Count; n++ {
 		e := job.ReadEntry(r.a, f.ref, n)
 		e.Value = job.Value{}
 		f.entries[n] = e
+		if name, ok := sideEntryOf(e); ok && r.a.Since(meta.VersionAnswers) {
+			ownEntries[name] = true
+		}
 		switch {
+		case e.MayAct() && ownEntries[e.Name]:
+			f.reversed[n] = true
 		case e.MayAct():
 			f.reversed[n] = ahead
 			ahead = false
@@ -48,6 +54,18 @@ func (r *effectsReader) journal(j *job.Job, i uint32, in scope) journalReader {
 	}
 	f.reversed[f.h.Count+1] = ahead
 	return f
+}
+
+// sideEntryOf returns the name of the step or call that the Go SDK records on behalf of an entry. Neither is an
+// effect to keep: one runs a compensation early, and the other sends the link of a question that closes with it.
+func sideEntryOf(e *job.Entry) (name string, ok bool) {
+	switch e.Kind {
+	case job.EntryCompensation:
+		return "undo " + e.Name, true
+	case job.EntryQuestion:
+		return "ask " + e.Name, true
+	}
+	return "", false
 }
 
 func (f journalReader) link(n uint64) record.TaskRef {

@@ -196,10 +196,10 @@ func (w *effectsWalk) advice(j *job.Job, step *dag.Step, from origins) string {
 		return ""
 	case j.Plan.Graph.Again != nil: // such a job cannot be forked from a step
 		return fmt.Sprintf(": to get a new result, fix the task of step %s and repeat this run, starting with "+
-			"`fanfold job fork %s --replace --dry-run`", from.results[0], j.ID)
+			"`fanfold job fork %s`", from.results[0], j.ID)
 	}
 	return fmt.Sprintf(": to correct the result, start with "+
-		"`fanfold job fork %s --from %s --result %s=JSON --replace --dry-run`", j.ID, step.Name, from.results[0])
+		"`fanfold job fork %s --from %s --result %s=JSON`", j.ID, step.Name, from.results[0])
 }
 
 // adviceForParent is advice for the input of a child that only its parent may retry.
