@@ -34,6 +34,7 @@ type ticket struct {
 	shape   shape
 	order   purchase
 	job     string
+	forks   []string
 	keyed   bool
 	tooLate bool // a lookup has shown that the parcel has left with the wrong postcode
 	history []string
