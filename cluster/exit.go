@@ -3,12 +3,12 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/fanfold/fanfold/cluster/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/diskwatchdog"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/dag/wording/cmdline"
 )
 
 // Exit codes of a node that had to stop. They are a stable interface: a supervisor may act on them,
@@ -64,16 +64,8 @@ func (n *Node) corruptf(format string, args ...any) *ExitError {
 		"process, save what is intact with `fanfold backup --data %[1]s saved.backup`, move the directory aside, "+
 		"and run `fanfold restore saved.backup --id %[2]s --data %[1]s`. If other nodes have a leader, move the "+
 		"directory aside and start this node with --peers or --join. See docs/backup.md#a-damaged-data-directory",
-		shellWord(n.cfg.DataDir), n.cfg.NodeID)
+		cmdline.Quote(n.cfg.DataDir), n.cfg.NodeID)
 	return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(format, args...) + advice}
-}
-
-// shellWord quotes a path that a shell would split or expand.
-func shellWord(path string) string {
-	if !strings.ContainsAny(path, " \t'\"`$&;|<>()*?[]{}#!") {
-		return path
-	}
-	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 }
 
 // fail stops the process: it logs the reason and calls Config.Exit, once. No caller returns before

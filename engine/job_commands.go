@@ -89,7 +89,7 @@ func (e *Engine) Purge(ctx context.Context, job fsm.JobID) (index uint64, err er
 	return index, err
 }
 
-// StartRedrive starts to retry or discard dead jobs at a given rate. existing reports that the ID
+// StartRedrive starts a bulk operation. existing reports that the ID
 // was already in use.
 func (e *Engine) StartRedrive(ctx context.Context, c *fsmpb.StartRedrive) (existing bool, index uint64, err error) {
 	a, index, err := e.executeOne(ctx, bulk, &fsmpb.Command{Kind: &fsmpb.Command_StartRedrive{StartRedrive: c}})

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
-	"github.com/fanfold/fanfold/cluster/internal/problems"
+	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/engine"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -47,19 +47,19 @@ func freeSpace(s *apiv1.ClusterStatusResponse) string {
 	d := s.GetLargest()
 	what := fmt.Sprintf("(%s in queue %s) with `", humanize.Bytes(d.GetBytes()), d.GetQueue())
 	keepOne := func(state string) string {
-		return problems.Command(d.GetNamespace(), d.GetQueue(), "queue", "set", "--keep", state+":count=1") + "`"
+		return cmdline.CommandOn(d.GetNamespace(), d.GetQueue(), "queue", "set", "--keep", state+":count=1") + "`"
 	}
 	switch d.GetKind() {
 	case "":
 		return "delete jobs; see docs/alerts.md#fanfoldjobsrejected"
 	case "replies":
-		return "delete replies " + what + problems.Command("default", d.GetNamespace(), "namespace", "purge-replies") + "`"
+		return "delete replies " + what + cmdline.CommandOn("default", d.GetNamespace(), "namespace", "purge-replies") + "`"
 	case "unfinished": // queue purge only cancels
-		return "give up the backlog " + what + keepOne("canceled") + " and `" + problems.Command(d.GetNamespace(), d.GetQueue(), "queue", "purge") + "`"
+		return "give up the backlog " + what + keepOne("canceled") + " and `" + cmdline.CommandOn(d.GetNamespace(), d.GetQueue(), "queue", "purge") + "`"
 	}
 	return "delete the jobs that ended as " + d.GetKind() + " " + what + keepOne(d.GetKind()) +
 		"; that keeps stuck compensations and uncollected detached children, which `" +
-		problems.Command("default", d.GetNamespace(), "namespace", "storage") + "` measures"
+		cmdline.CommandOn("default", d.GetNamespace(), "namespace", "storage") + "` measures"
 }
 
 // rejoin is the procedure by which a node gets the leader's state on an empty disk.

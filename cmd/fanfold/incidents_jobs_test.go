@@ -98,7 +98,7 @@ func TestIncidents_FailingSchedules(t *testing.T) {
 			p := s.alerts("SCHEDULE_FAILING", "backup", "status 401")
 			s.contains(s.run(p.Command), "FAILURE", "50ms", "status 401")
 			s.contains(s.get("/ui/schedule?name=backup&runs=all"), id, "status 401")
-			s.run("fanfold dead discard --reason test " + id)
+			s.run("fanfold job purge " + id)
 			s.alerts("SCHEDULE_FAILING")
 			s.contains(s.get("/ui/schedule?name=backup"), `class="state failure"`, "no longer stored")
 			s.broken.Store(false)
@@ -178,7 +178,7 @@ func TestErrors_AddressesAreOneGroup(t *testing.T) {
 			}
 		}
 		s.broken.Store(false)
-		s.run("fanfold dead retry --fingerprint " + groups[0][1])
+		s.run("fanfold bulk retry --fingerprint " + groups[0][1])
 		time.Sleep(5 * time.Second)
 		s.contains(s.listed("DEAD_JOBS").Title, "has 1 failed job")
 	})

@@ -72,9 +72,8 @@ var stateRules = []rule{
 	{"job %s is being undone by job %s: retry it when that has ended",
 		"job %s is being compensated by job %s: retry it when that has finished"},
 	{"job %s was not undone: retry job %s first, which does it. If that was deleted, `fanfold job fork %s` begins a new one",
-		compensationStuck},
-	{"the compensation of job %s is stuck: retry its compensation job %s first. " +
-		"If that was deleted, `fanfold job fork %s` starts a new job", compensationStuck},
+		"the compensation of job %s is stuck: retry its compensation job %s first. " +
+			"If that was deleted, `fanfold job fork %s` starts a new job"},
 	{"batch %s has %d jobs: begin another", "batch %s has %d jobs, the maximum: create another batch"},
 	{"unfinished jobs are bound to %d versions of their tasks, and at most to that many: " +
 		"let those of the oldest go on with a newer one (`fanfold workflow roll`)",
@@ -200,7 +199,3 @@ var graphRules = []rule{
 	{"after, until and delay_ms are not for a step of the kind %s: give them to a step after it",
 		"after, until and delay_ms do not apply to the kind %s: set them on a later step"},
 }
-
-// compensationStuck asks for a dry run, because the compensation may run at most once.
-const compensationStuck = "the compensation of job %s is stuck: retry its compensation job %s first, starting with " +
-	"--dry-run. If that job was deleted, `fanfold job fork %s` starts a new job"

@@ -27,15 +27,14 @@ func (w *world) stuckOrder() *sdk.Workflow[string, int] {
 }
 
 // The list of problems advises both retries at once, and the second runs after the compensation.
-// That may also finish while a bulk operation is under way.
-func TestAdvice_ForeseesWhatARetryRepeatsAfterAStuckCompensation(t *testing.T) {
+func TestAdvice_NamesTheStuckCompensationThatBlocksARetry(t *testing.T) {
 	inWorld(t, func(w *world) {
 		order := w.stuckOrder()
 		w.serve(order)
 		job := submit(w, order, "")
 		wantFailure(w, job)
-		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow order --dry-run",
-			"NOT_COMPENSATED: fanfold dead retry --workflow order.undo")
+		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow order",
+			"NOT_COMPENSATED: fanfold bulk retry --workflow order.undo")
 		e, err := w.Client().Explain(w.ctx, job.ID())
 		w.must(err)
 		compensation := e.Chain[0].Id
@@ -43,10 +42,9 @@ func TestAdvice_ForeseesWhatARetryRepeatsAfterAStuckCompensation(t *testing.T) {
 		if bulk.Rejected != 1 || len(bulk.Workflows) != 0 {
 			w.Errorf("the bulk dry run is %v", bulk)
 		}
-		w.wantMention("the rejection", bulk.LastRejection, compensation+" first, starting with --dry-run")
-		w.wantMention("the warning", bulk.LastWarning, "repeats, under new idempotency keys, step mail")
+		w.wantMention("the rejection", bulk.LastRejection, compensation+" first")
 
-		ask(w, apiv1connect.FanfoldClient.PurgeJob, &apiv1.PurgeJobRequest{Id: compensation})
+		ask(w, apiv1connect.FanfoldClient.PurgeJob, &apiv1.PurgeJobRequest{Id: compensation, Force: true})
 		if bulk := w.previewBulkRetry("order"); bulk.Rejected != 1 {
 			w.Errorf("without the compensation job, the bulk dry run is %v", bulk)
 		}
@@ -119,28 +117,6 @@ func TestAdvice_CountsAJobWhoseChildIsBeingCompensated(t *testing.T) {
 	})
 }
 
-func TestAdvice_ShowsTheWarningOfAJobThatWillRun(t *testing.T) {
-	inWorld(t, func(w *world) {
-		charge := w.compensated("paid", nil)
-		letter := w.task("letter")
-		saga := sdk.NewWorkflow("saga", func(in sdk.Ref[string]) sdk.Ref[int] {
-			return declinedAfter(sdk.Then(sdk.Then(in, charge), letter))
-		})
-		order := w.stuckOrder()
-		parent := sdk.NewWorkflow("parent", func(in sdk.Ref[string]) sdk.Ref[int] {
-			return sdk.ThenJob(in, order, sdk.Detached())
-		})
-		w.serve(saga, parent)
-		wantFailure(w, submit(w, saga, ""))
-		wantFailure(w, submit(w, parent, ""))
-		time.Sleep(time.Second)
-		bulk := ask(w, apiv1connect.FanfoldClient.PreviewBulk, &apiv1.PreviewBulkRequest{
-			Operation: &apiv1.BulkOperation{Action: "RETRY", All: true},
-		})
-		w.wantMention("the bulk dry run", bulk.LastWarning, "step letter")
-	})
-}
-
 // A child of a saga that was rolled back cannot be retried alone.
 func TestAdvice_NamesAJobWhoseInputCanBeCorrected(t *testing.T) {
 	inWorld(t, func(w *world) {
@@ -165,7 +141,7 @@ func TestAdvice_NamesAJobWhoseInputCanBeCorrected(t *testing.T) {
 		looping := submit(w, loop, bad)
 		wantFailure(w, looping)
 		for _, id := range []string{mapped.ID(), looping.ID()} {
-			w.wantMention("the dry run", w.retryWarnings(id), id+" --input JSON --dry-run`")
+			w.wantMention("the dry run", w.retryWarnings(id), id+" --input JSON`")
 		}
 	})
 }

@@ -90,7 +90,7 @@ func TestAdvice_SaysWhenARetryWouldRejectTheSameResult(t *testing.T) {
 		wantFailure(w, submit(w, mailed, ""), "lacks the field")
 		job := submit(w, plain, "")
 		wantFailure(w, job, "lacks the field")
-		const correction = " --from hold --result check=JSON --replace --dry-run`"
+		const correction = " --from hold --result check=JSON`"
 		w.wantMention("the dry run", w.retryWarnings(job.ID()), "step hold could not", job.ID()+correction)
 		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow plain --dry-run")
 		done := ask(w, apiv1connect.FanfoldClient.RetryJob, &apiv1.RetryJobRequest{Id: job.ID()})
@@ -108,7 +108,7 @@ func TestAdvice_SaysWhenARetryWouldRejectTheSameResult(t *testing.T) {
 
 		looping := submit(w, loop, "")
 		wantFailure(w, looping, "lacks the field")
-		w.wantMention("the dry run of the loop", w.retryWarnings(looping.ID()), looping.ID()+" --replace --dry-run`")
+		w.wantMention("the dry run of the loop", w.retryWarnings(looping.ID()), looping.ID()+"`")
 
 		// The check follows a compensated step, so a retry gets a new result from it.
 		saga := submit(w, rechecked, "")
@@ -144,7 +144,7 @@ func TestAdvice_SaysWhenARetryWouldRejectTheSameInput(t *testing.T) {
 			id, _, err := w.Client().SubmitRaw(w.ctx, sdk.RawJob{Graph: graph, Input: input})
 			w.must(err)
 			wantFailure(w, parent.Attach(w.Client(), id))
-			w.wantMention("the dry run of "+name, w.retryWarnings(id), id+" --input JSON --dry-run`")
+			w.wantMention("the dry run of "+name, w.retryWarnings(id), id+" --input JSON`")
 		}
 	})
 }

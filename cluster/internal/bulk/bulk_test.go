@@ -197,7 +197,10 @@ func TestBulk_RewindsEachJobToItsOwnEntry(t *testing.T) {
 		must(unserved.Submit(t.Context(), s.Client(), 1))
 		time.Sleep(time.Second)
 		price.Store(5)
-		s.apply(&apiv1.BulkOperation{Action: "REWIND", All: true, From: "quote"}, 3, 1)
+		rewind := &apiv1.BulkOperation{Action: "REWIND", All: true, From: "quote"}
+		s.apply(rewind, 0, 4)
+		rewind.Answers = &apiv1.Answers{SameKey: []string{"quote"}}
+		s.apply(rewind, 3, 1)
 		s.wantJobs("SUCCESS", 3)
 		if earlierSteps.Load() != 1+2+3 {
 			t.Errorf("the earlier steps have run %d times", earlierSteps.Load())
@@ -219,7 +222,8 @@ func TestBulk_RewindsNoJobThatOnlySnoozes(t *testing.T) {
 			must(order.Submit(t.Context(), s.Client(), n, hourly))
 		}
 		time.Sleep(time.Second)
-		s.apply(&apiv1.BulkOperation{Action: "REWIND", All: true, From: "label"}, 1, 0)
+		answers := &apiv1.Answers{SameKey: []string{"*"}}
+		s.apply(&apiv1.BulkOperation{Action: "REWIND", All: true, From: "label", Answers: answers}, 1, 0)
 		if labels[0].Load() != 1 || labels[1].Load() != 2 {
 			t.Errorf("the healthy job has %d labels, and the failing one %d", labels[0].Load(), labels[1].Load())
 		}

@@ -161,18 +161,22 @@ func TestPreview_NamesTheRefundsBehindOneChild(t *testing.T) {
 			}
 		}
 		cancel := op("CANCEL", &filter{Task: "stall", State: "RETRY"})
+		cancel.Force = true
 		s.wantPreview(cancel, want)
 		id := s.slowly(cancel).GetId()
 		if _, refunds := l.take(); len(refunds) != 5 {
 			t.Errorf("%d refunds", len(refunds))
 		}
 		s.wantPreview(op("DELETE", &filter{Text: id, State: "CANCELED"}), counts{"receipt": 1})
-		s.wantPreview(op("RETRY", &filter{Workflow: "billing"}),
-			counts{"billing": 1, "REACHED invoice": 5, "REACHED receipt": 1})
+		retry := op("RETRY", &filter{Workflow: "billing"})
+		retry.Answers = &apiv1.Answers{Repeat: []string{"*"}}
+		s.wantPreview(retry, counts{"billing": 1, "REACHED invoice": 5, "REACHED receipt": 1})
 
 		s.submit(2, chain("stuck", strings.Replace(charge, "refund", "die", 1), call("die", "")), "")
 		l.take()
-		s.wantPreview(op("DELETE", &filter{Task: "die"}), counts{"stuck": 2, "stuck.undo": 2, "ABANDONED stuck.undo": 2})
+		purge := op("DELETE", &filter{Task: "die"})
+		purge.Force = true
+		s.wantPreview(purge, counts{"stuck": 2, "stuck.undo": 2, "ABANDONED stuck.undo": 2})
 	})
 }
 
@@ -184,7 +188,7 @@ func TestBulk_SelectsJobsByWhereTheyWait(t *testing.T) {
 			`"options":{"delay_ms":3600000,"partition_by":"/k"}`
 		s.submit(3, chain("delayed", call("work", ""), late), "")
 		l.take()
-		s.wantPreview(op("CANCEL", &filter{Task: "work"}), counts{"passed": 2, "COMPENSATED passed": 2, "delayed": 3})
+		s.wantPreview(op("CANCEL", &filter{Task: "work"}), counts{"delayed": 3})
 		s.wantPreview(op("CANCEL", &filter{Partition: "zeta"}), counts{"delayed": 3})
 		s.apply(op("PAUSE", &filter{Task: "work", Waiting: true}), 3, 0)
 		s.apply(op("CANCEL", &filter{Partition: "zeta", Waiting: true}), 3, 0)
@@ -257,6 +261,7 @@ func (s *site) actOnFamilies(r *rand.Rand) {
 		slices.Sort(names)
 		operation := op(action, &filter{Workflow: names[r.IntN(len(names))]})
 		operation.Descendants = r.IntN(2) == 0
+		operation.Force = true
 		switch {
 		case action == "RESUME":
 			operation.Filter = &filter{State: "PAUSED"}
@@ -342,8 +347,8 @@ func TestBulk_ReachesDescendantsOfAPausedJobAcrossAFailover(t *testing.T) {
 		report := chain("report", call("unserved", ""))
 		s.submit(1, chain("campaign", children(10, chain("mail", children(1, report, `"detached":true`)), "")), "")
 		time.Sleep(time.Second)
-		s.apply(op("PAUSE", &filter{Workflow: "campaign"}), 1, 0)
-		pause := &apiv1.BulkOperation{Action: "PAUSE", Filter: &filter{Workflow: "campaign"}, Descendants: true}
+		must(s.api.PauseJob(t.Context(), &apiv1.PauseJobRequest{Id: s.one("campaign")}))
+		pause := op("PAUSE", &filter{Workflow: "campaign"})
 		s.wantPreview(pause, counts{"REACHED mail": 10, "NOT_REACHED report": 10})
 		id := s.start(&apiv1.StartBulkRequest{Operation: pause, Jobs: 2, PeriodMs: 1000})
 		time.Sleep(1200 * time.Millisecond)

@@ -2,7 +2,9 @@ package bulk
 
 import (
 	"fmt"
+	"time"
 
+	"github.com/fanfold/fanfold/cluster/internal/api/convert"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
@@ -40,7 +42,8 @@ func (s *Selection) propose(c fsm.Candidate) *fsmpb.BulkJob {
 		// The questions depend on that outcome, which may come before the entry.
 		selected.Rejection = fmt.Sprintf("job %s is being compensated: retry it when that has finished", c.ID)
 	default:
-		selected.Rejection = c.Unanswered(selected.From, s.answers)
+		// It may quote an error, and a proto string must be valid.
+		selected.Rejection = convert.ValidUTF8(c.Unanswered(selected.From, s.answers))
 	}
 	return selected
 }
@@ -102,7 +105,10 @@ func (s *Selection) bystander(c fsm.Candidate) fsm.JobID {
 	if isKnown {
 		return other
 	}
-	if other = s.compensatedWith(parent); other.IsZero() {
+	began := time.Now()
+	other = s.compensatedWith(parent)
+	s.walked += time.Since(began)
+	if other.IsZero() {
 		other = s.bystander(parent)
 	}
 	s.bystanders[parent.ID] = other
@@ -118,7 +124,7 @@ func (s *Selection) compensatedWith(c fsm.Candidate) (other fsm.JobID) {
 		return c.ID
 	}
 	anyChild(c, func(child fsm.Candidate) bool {
-		if endsWithParent(child) && !s.selects(child) {
+		if child.Compensable() && endsWithParent(child) && !s.selects(child) {
 			other = s.compensatedWith(child)
 		}
 		return !other.IsZero()

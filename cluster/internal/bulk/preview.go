@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/fanfold/fanfold/cluster/internal/api/convert"
 	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
@@ -145,7 +146,7 @@ func (p page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
 // reject counts and lists a job that the operation will skip.
 func (p page) reject(why string) {
 	p.res.Rejected++
-	p.res.LastRejection = strings.ToValidUTF8(why, "\uFFFD")
+	p.res.LastRejection = convert.ValidUTF8(why)
 	if len(p.res.Rejections) < statusview.MaxRejections {
 		p.res.Rejections = append(p.res.Rejections, p.res.LastRejection)
 	}

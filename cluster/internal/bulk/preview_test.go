@@ -21,7 +21,7 @@ func TestPreview_PredictsWhichPurgesAreRejected(t *testing.T) {
 		var rejected uint64
 		for id := range s.list(&filter{Workflow: "leaf"}) {
 			p := must(statusview.PreviewJobs(s.previewCall, "", "DELETE", id))
-			_, err := s.api.PurgeJob(t.Context(), &apiv1.PurgeJobRequest{Id: id})
+			_, err := s.api.PurgeJob(t.Context(), &apiv1.PurgeJobRequest{Id: id, Force: true})
 			if (p.Jobs == 1) != (err == nil) {
 				t.Errorf("the purge returns %v after the preview %+v", err, p)
 			}

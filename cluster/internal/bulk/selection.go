@@ -49,6 +49,9 @@ type Selection struct {
 	unselected map[fsm.JobID]bool
 	// bystanders has the results of bystander, by parent.
 	bystanders map[fsm.JobID]fsm.JobID
+	// walked is the time that those took. It does not count as scanning, or each scan would walk a large
+	// family again for one of its children.
+	walked time.Duration
 	// unsearched counts the jobs that the scan has left out only because it cannot search their input.
 	unsearched    uint64
 	unsearchedJob string // the last of them
@@ -166,7 +169,7 @@ func (s *Selection) scan(
 	scan.OldestFirst = true
 	scan.Over = func() bool {
 		scanned++
-		return scanned == maxScanJobs || time.Since(began) > maxScanTime
+		return scanned == maxScanJobs || time.Since(began)-s.walked > maxScanTime
 	}
 	declined := false
 	next, err = v.Summarizer().Scan(scan, func(c fsm.Candidate) bool {

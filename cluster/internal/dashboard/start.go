@@ -150,9 +150,11 @@ func (d *dashboard) runAgain(ctx context.Context, form url.Values) (string, erro
 		return "", err
 	}
 	j := trace.Job
-	fork, err := call(ctx, d.api.ForkJob, &apiv1.ForkJobRequest{
-		Id: j.GetId(), Namespace: ns, Input: &apiv1.Value{Inline: input},
-	})
+	q := &apiv1.ForkJobRequest{Id: j.GetId(), Namespace: ns, Input: &apiv1.Value{Inline: input}}
+	if j.GetState() == "SUCCESS" { // "Run again" is that answer; any other job has the page of a fork
+		q.Answers = &apiv1.Answers{Repeat: []string{"*"}}
+	}
+	fork, err := call(ctx, d.api.ForkJob, q)
 	submittable := trace.TickMS == 0 && !j.GetInputWrapped()
 	if connect.CodeOf(err) == connect.CodePermissionDenied && submittable { // the role submit may not fork
 		return d.submitLike(ctx, form, &apiv1.JobOptions{

@@ -9,7 +9,6 @@ package problems
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
 	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
+	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -225,24 +225,11 @@ func sentence(text string) string {
 }
 
 // command returns a fanfold command for the namespace.
-func (f *Facts) command(words ...string) string {
-	if f.Namespace != "default" {
-		words = append(slices.Clip(words), "--namespace", f.Namespace)
-	}
-	return shellWords(words)
-}
+func (f *Facts) command(words ...string) string { return cmdline.Command(f.Namespace, words...) }
 
-// Command returns a fanfold command in a namespace whose last argument is a name.
-func Command(namespace, name string, words ...string) string {
-	return (&Facts{Namespace: namespace}).commandOn(name, words...)
-}
-
-// commandOn returns a command whose argument is a name, which may look like a flag.
+// commandOn returns a command whose argument is a name.
 func (f *Facts) commandOn(name string, words ...string) string {
-	if strings.HasPrefix(name, "-") {
-		return f.command(words...) + " -- " + quote(name)
-	}
-	return f.command(append(slices.Clip(words), name)...)
+	return cmdline.CommandOn(f.Namespace, name, words...)
 }
 
 // explain returns the command that explains a task.
@@ -255,22 +242,4 @@ func (f *Facts) explain(s fsm.Subject) string {
 		words = append(words, "--shard", fmt.Sprint(*s.Shard))
 	}
 	return f.command(words...)
-}
-
-func shellWords(words []string) string {
-	var text strings.Builder
-	text.WriteString("fanfold")
-	for _, w := range words {
-		text.WriteString(" " + quote(w))
-	}
-	return text.String()
-}
-
-var plainWord = regexp.MustCompile(`^[\w.,:/@+=-]+$`)
-
-func quote(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

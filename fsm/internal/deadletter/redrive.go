@@ -178,8 +178,8 @@ func (r *redrive) pace() (jobs int, waitMS int64) {
 	return int(k), (k*r.start.PeriodMs + n - 1) / n
 }
 
-// StartRedrive starts to retry or discard dead jobs, for Client.StartRedrive. Repeating the command
-// returns Existing and changes nothing.
+// StartRedrive starts a bulk operation or a redrive. Only the logs of release 0.9 and earlier have the
+// latter. Repeating the command returns Existing and changes nothing.
 //
 // Refusals: INVALID, CONFLICT (the ID belongs to a redrive with other settings), TOO_LARGE (too many
 // are already running).
@@ -278,7 +278,7 @@ func roomForRedrive(t *txn.Tx, namespace string) *refusal.Refusal {
 	return nil
 }
 
-// StopRedrive stops a running redrive, for Client.StopRedrive. If the redrive has already ended, it
+// StopRedrive stops a running bulk operation or redrive. If that has already ended, it
 // returns Existing and changes nothing.
 //
 // Refusals: NOT_FOUND.

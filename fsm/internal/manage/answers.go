@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
@@ -163,14 +164,14 @@ func (q Questions) Refusal(action string, j *job.Job) *refusal.Refusal {
 			if field == "no_effect" {
 				name = e.Answer()
 			}
-			flag := "--" + strings.ReplaceAll(field, "_", "-") + " " + shellWord(name)
+			flag := "--" + strings.ReplaceAll(field, "_", "-") + " " + cmdline.Quote(name)
 			if !slices.Contains(flags[field], flag) {
 				flags[field] = append(flags[field], flag)
 			}
 		}
 	}
 	if q.TooLarge {
-		flags["repeat"] = []string{"--repeat " + shellWord(allSteps)}
+		flags["repeat"] = []string{"--repeat " + cmdline.Quote(allSteps)}
 	}
 	var choices []string
 	for _, choice := range [][2]string{

@@ -56,7 +56,7 @@ func mayTakeWork(a Ancestry, j *job.Job) *refusal.Refusal {
 	r := refuseReplaced(j, replaced)
 	if lookup(a, replaced.Opts.ReplacedBy) == nil {
 		r.Message += ", which has been deleted. If neither that job nor a fork of it did the work, " +
-			"run `fanfold job fork " + jobWords(j) + " --force`"
+			"run `" + JobCommand(j, "fork") + " --force`"
 	} else {
 		r.Message += ". If that job has failed too, retry it or fork it instead"
 	}
@@ -79,14 +79,13 @@ func RefuseReplacedDescendant(a Ancestry, j *job.Job) *refusal.Refusal {
 	if !ok {
 		return nil
 	}
-	replace := " --replace"
-	if a.Since(meta.VersionAnswers) {
-		replace = ""
+	fork := "fanfold job fork " + j.ID.String() + " --replace"
+	if a.Since(meta.VersionSuggestions) {
+		fork = JobCommand(j, "fork")
 	}
 	return refusal.New(refusal.CodeConflict,
 		"job %s would repeat the work of job %s, which was replaced by a fork. To continue with that fork's result, "+
-			"run `fanfold job fork %[1]s"+replace+" --from NEXT --result STEP=VALUE`. "+
-			"If no step is left to run, delete job %[1]s", j.ID, below)
+			"run `%s --from NEXT --result STEP=VALUE`. If no step is left to run, delete job %[1]s", j.ID, below, fork)
 }
 
 // RecordFork notes a new job in the job that it was forked from, if any. It returns that job if

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
@@ -39,28 +40,13 @@ func (p *planner) warn(text string) {
 	}
 }
 
-// shellWord quotes a name for a command that someone will paste.
-func shellWord(name string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.,:/@+=#-"
-	if name != "" && name[0] != '#' && strings.Trim(name, plain) == "" {
-		return name
-	}
-	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+// JobCommand returns a command of `fanfold job` for j. Further flags may follow it.
+func JobCommand(j *job.Job, verb string) string {
+	return cmdline.Command(j.Namespace, "job", verb, j.ID.String())
 }
-
-// namespaceFlag returns the flag that a command needs for the namespace of j, with a leading space, or "".
-func namespaceFlag(j *job.Job) string {
-	if j.Namespace == "default" {
-		return ""
-	}
-	return " --namespace " + shellWord(j.Namespace)
-}
-
-// jobWords returns the words that name a job in a command.
-func jobWords(j *job.Job) string { return j.ID.String() + namespaceFlag(j) }
 
 // plainRetry returns the command that retries j with its old input.
-func plainRetry(j *job.Job) string { return "`fanfold job retry " + jobWords(j) + "`" }
+func plainRetry(j *job.Job) string { return "`" + JobCommand(j, "retry") + "`" }
 
 // adviseNoRetry is the advice on an at-most-once step that has had its effect. No key protects it.
 func adviseNoRetry(label string) string {
@@ -70,12 +56,12 @@ func adviseNoRetry(label string) string {
 // command returns the retry that corrects the target, with the operator's word on some steps.
 func (t repairTarget) command(noEffect []string) string {
 	var text strings.Builder
-	text.WriteString("`fanfold job retry " + jobWords(t.job))
+	text.WriteString("`" + JobCommand(t.job, "retry"))
 	if t.step != "" {
-		text.WriteString(" --step " + shellWord(t.step))
+		text.WriteString(" --step " + cmdline.Quote(t.step))
 	}
 	for _, label := range noEffect {
-		text.WriteString(" --no-effect " + shellWord(label))
+		text.WriteString(" --no-effect " + cmdline.Quote(label))
 	}
 	return text.String() + " -i INPUT`"
 }
@@ -111,8 +97,8 @@ func (p *planner) adviseFork(
 			return r
 		}
 	}
-	r.Message += ". A new job repeats nothing if you start it with `fanfold job fork " + jobWords(j) +
-		" --from " + shellWord(j.Plan.Graph.Step(from).Name) + " -i INPUT`"
+	r.Message += ". A new job repeats nothing if you start it with `" + JobCommand(j, "fork") +
+		" --from " + cmdline.Quote(j.Plan.Graph.Step(from).Name) + " -i INPUT`"
 	return r
 }
 
@@ -136,7 +122,7 @@ func (p *planner) adviseOnItem(r *refusal.Refusal, j *job.Job, i uint32) *refusa
 	if s.Kind != dag.StepMap || group == nil || j.Steps[i].Compensated() {
 		return r
 	}
-	submit := "`fanfold submit --task " + shellWord(s.Task) + namespaceFlag(j)
+	submit := "`" + cmdline.Command(j.Namespace, "submit", "--task", s.Task)
 	if j.AtMostOnce(j.Ref(i)) { // the option may come from the workflow, which the new job lacks
 		submit += " --at-most-once"
 	}
@@ -153,10 +139,10 @@ func (p *planner) adviseOnItem(r *refusal.Refusal, j *job.Job, i uint32) *refusa
 	}
 	r.Message += fmt.Sprintf(". Item %d has failed: look up its idempotency key %s. If nothing has happened under "+
 		"it, let the map tolerate one more item, retry the job with its old input, and when the item has failed "+
-		"again, submit the corrected one as a job of its own. The commands are `fanfold job set %s --step %s "+
+		"again, submit the corrected one as a job of its own. The commands are `%s --step %s "+
 		"--tolerate %d`, %s and %s. Otherwise %s",
-		item.Shard, job.IdempotencyKey(item, s.Name, j.TimesUndone(p.a, i, s)), jobWords(j), shellWord(s.Name),
-		group.Dead-group.Discarded+1, retry, submit, otherwise)
+		item.Shard, job.IdempotencyKey(item, s.Name, j.TimesUndone(p.a, i, s)), JobCommand(j, "set"),
+		cmdline.Quote(s.Name), group.Dead-group.Discarded+1, retry, submit, otherwise)
 	if stored := p.a.Get(record.KeyTask(item)); stored != nil {
 		w := &job.CappedBuffer{Max: maxShownInput}
 		src := job.Source{InlineValues: j.InlineValues, R: p.a, ID: j.ID, Graph: j.Plan.Graph}

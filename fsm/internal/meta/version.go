@@ -171,6 +171,7 @@ const (
 	VersionLateSubSteps = Version12 // a sub-step is recorded after its attempt's timeout
 	VersionAnswers      = Version12 // an action that could repeat an effect needs fsmpb.Answers
 	VersionBreakpoints  = Version12 // a bulk resume lifts a breakpoint only with Bulk.force
+	VersionSuggestions  = Version12 // a command in a rejection has its namespace and quoting
 	VersionStepRules    = Version12 // job.Step.V12Rules
 	VersionCommit       = Version12 // WriteJournal.spent, commit and final
 	VersionErrorChains  = Version12 // Error.chain

@@ -95,7 +95,8 @@ func (c Candidate) At(matches func(nodestats.Route) bool) bool {
 			continue
 		}
 		isHeld := step.Function() && c.z.v.holdOf(c.j, i) != nil
-		if c.j.Steps[i].State == record.TaskStarted || c.waitsToStart(step, i) || isHeld {
+		isActive := c.j.Steps[i].State == record.TaskPending || c.j.Steps[i].State == record.TaskStarted
+		if isActive || isHeld || c.waitsToStart(step, i) {
 			return true
 		}
 	}

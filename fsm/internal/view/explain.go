@@ -250,7 +250,7 @@ func (x *explainer) paused() {
 	}
 	x.add(Reason{
 		Why:     WhyJobPaused,
-		Text:    text + refusal.ReasonSuffix(h.Reason) + "; resume it with `fanfold job resume " + x.j.ID.String() + "`",
+		Text:    text + refusal.ReasonSuffix(h.Reason) + "; resume it with " + x.command("resume", x.j.ID),
 		SinceMS: h.SinceMS,
 	})
 }

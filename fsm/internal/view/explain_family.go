@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/dag/wording"
+	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/fsm/internal/children"
 	"github.com/fanfold/fanfold/fsm/internal/compensation"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -113,7 +114,7 @@ func (x *explainer) compensation() {
 	case u.State == job.CompensationDone:
 		r.Text = "its compensation has finished"
 		if len(x.v.uncompensated(x.j)) > 0 {
-			r.Text += ", but is INCOMPLETE: `fanfold job show " + x.j.ID.String() + "` lists the tasks that it left out"
+			r.Text += ", but is INCOMPLETE: " + x.command("show", x.j.ID) + " lists the tasks that it left out"
 		}
 		x.add(r)
 		return
@@ -122,9 +123,9 @@ func (x *explainer) compensation() {
 	case u.State == job.CompensationStuck && manage.CompensationJob(x.v.Ancestry(), u.By, x.j.ID) == nil:
 		r.Job = record.JobID{}
 		r.Text = "its compensation FAILED, and its compensation job was deleted: reverse its effects by hand, " +
-			"then run `fanfold job purge " + x.j.ID.String() + "`"
+			"then run " + x.command("purge", x.j.ID, "--force")
 	case u.State == job.CompensationStuck:
-		r.Text = "its compensation FAILED: " + wording.Text(u.Why) + "; to resume it, start with " + dryRetry(u.By)
+		r.Text = "its compensation FAILED: " + wording.Text(u.Why) + "; to resume it, run " + x.command("retry", u.By)
 	default:
 		r.Text = "job " + u.By.String() + " is running its compensation"
 		if held, ok := x.v.compensationHeld(u.By); ok {
@@ -144,15 +145,20 @@ func (x *explainer) whyKept() string {
 	case kept == manage.KeptForEffect:
 		return "; it is kept for its tasks that were not compensated: look up their keys, and then retry or purge it"
 	case len(x.j.Opts.UndoOf) > 0:
-		return "; this compensation is kept until you resume it (start with " + dryRetry(x.j.ID) +
-			") or purge it, which leaves the effects in place"
+		return "; this compensation is kept until you resume it with " + x.command("retry", x.j.ID) +
+			", or purge it with --force, which leaves the effects in place"
 	}
 	return "; it is kept while a compensation that covers it is stuck"
 }
 
-// dryRetry is the command that advice names for a retry. The retry itself prints its warnings too
-// late, when it has already repeated an effect.
-func dryRetry(id record.JobID) string { return "`fanfold job retry " + id.String() + " --dry-run`" }
+// command returns a command of `fanfold job` for a job of the same namespace, in backquotes.
+func (x *explainer) command(verb string, id record.JobID, flags ...string) string {
+	return jobCommand(x.j.Namespace, verb, id, flags...)
+}
+
+func jobCommand(namespace, verb string, id record.JobID, flags ...string) string {
+	return "`" + cmdline.Command(namespace, append([]string{"job", verb, id.String()}, flags...)...) + "`"
+}
 
 // retriedMember explains an ended job that keeps its key for a job of its family that was retried
 // alone.

@@ -61,7 +61,7 @@ func (x *explainer) liftHint() string {
 	if x.v.State.Version < meta.VersionGroupTrials {
 		return ""
 	}
-	return "; to skip that, run `fanfold job retry-now " + x.j.ID.String() + "`"
+	return "; to skip that, run " + x.command("retry-now", x.j.ID)
 }
 
 // trialHint says how to end the trial that a session runs, if it runs one.
@@ -71,5 +71,5 @@ func (x *explainer) trialHint(session uint64) string {
 	if b == nil || x.v.State.Version < meta.VersionWorkerLoss {
 		return ""
 	}
-	return "; to end that, run `fanfold job retry-now " + dispatch.DecodeLease(b).Ref.Job.String() + "`"
+	return "; to end that, run " + x.command("retry-now", dispatch.DecodeLease(b).Ref.Job)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -21,7 +22,9 @@ func (x *explainer) pending(ref record.TaskRef) {
 	before := len(x.e.Reasons)
 	x.diskPaused("dispatches no tasks")
 	if w.QueuePaused {
-		x.add(Reason{Why: WhyQueuePaused, Queue: w.Queue, Text: "queue " + w.Queue + " is paused; resume it with `fanfold queue resume`"})
+		resume := cmdline.CommandOn(x.j.Namespace, w.Queue, "queue", "resume")
+		text := "queue " + w.Queue + " is paused; resume it with `" + resume + "`"
+		x.add(Reason{Why: WhyQueuePaused, Queue: w.Queue, Text: text})
 	}
 	position := w.Ahead + 1
 	if w.PausedUntil > x.v.WallMS() {
@@ -52,7 +55,7 @@ func (x *explainer) retryNowHint(gate uint32) string {
 	if x.v.State.Version < gate {
 		return ""
 	}
-	return "; end the wait with `fanfold job retry-now " + x.j.ID.String() + "`"
+	return "; end the wait with " + x.command("retry-now", x.j.ID)
 }
 
 func (x *explainer) kindOf(ref record.TaskRef) string {
@@ -136,7 +139,7 @@ func (x *explainer) workers(w *WhyNot, kind string, position uint64) (free bool)
 	case len(serving) == 0:
 		x.add(Reason{
 			Why: WhyNoWorker, Queue: w.Queue, Position: position,
-			Text: noWorkerText(kind, w.Queue, elsewhere, draining, away) + otherVersion(x.j.ID, version, others),
+			Text: noWorkerText(kind, w.Queue, elsewhere, draining, away) + x.otherVersion(version, others),
 		})
 	case left == 0 && len(hosts) == len(serving):
 		text := fmt.Sprintf("every worker that runs task %s in queue %s is isolating tasks after a crash; position %s in the queue",
@@ -196,13 +199,14 @@ func noWorkerText(kind, queue string, elsewhere, draining, away []string) string
 }
 
 // otherVersion returns the text to append for a job that is pinned to a worker version, or "".
-func otherVersion(id record.JobID, version string, others []string) string {
+func (x *explainer) otherVersion(version string, others []string) string {
 	if version == "" {
 		return ""
 	}
 	text := "; the job is pinned to version " + version
 	if len(others) > 0 {
-		text += "; workers on other versions: " + nameList(others) + ". To use them, run `fanfold job bind " + id.String() + " --to VERSION`"
+		text += "; workers on other versions: " + nameList(others) + ". To use them, run " +
+			x.command("bind", x.j.ID, "--to", "VERSION")
 	}
 	return text
 }

@@ -187,7 +187,7 @@ func (v View) mayReuse(j *job.Job, step string) error {
 			step, j.ID, u.Why)
 	default:
 		return refusal.New(refusal.CodeConflict,
-			"step %s of job %s was not compensated: retry the compensation job %s first, starting with --dry-run",
+			"step %s of job %s was not compensated: retry the compensation job %s first",
 			step, j.ID, u.By)
 	}
 	parent, ok := record.JobIDOf(j.Opts.Parent)

@@ -189,17 +189,17 @@ func (w *effectsWalk) advice(j *job.Job, step *dag.Step, from origins) string {
 	case from.input && manage.MayRetryChild(w.family, j) != nil:
 		return w.adviceForParent(place)
 	case from.input:
-		return fmt.Sprintf(": to correct the input, start with `fanfold job retry %s --input JSON --dry-run`", j.ID)
+		return ": to correct the input, run " + jobCommand(j.Namespace, "retry", j.ID, "--input", "JSON")
 	case len(from.results) != 1:
 		return ""
 	case isChild: // its parent would not get the result of a fork
 		return ""
 	case j.Plan.Graph.Again != nil: // such a job cannot be forked from a step
-		return fmt.Sprintf(": to get a new result, fix the task of step %s and repeat this run, starting with "+
-			"`fanfold job fork %s`", from.results[0], j.ID)
+		return fmt.Sprintf(": to get a new result, fix the task of step %s and repeat this run with %s",
+			from.results[0], jobCommand(j.Namespace, "fork", j.ID))
 	}
-	return fmt.Sprintf(": to correct the result, start with "+
-		"`fanfold job fork %s --from %s --result %s=JSON`", j.ID, step.Name, from.results[0])
+	return ": to correct the result, run " +
+		jobCommand(j.Namespace, "fork", j.ID, "--from", step.Name, "--result", from.results[0]+"=JSON")
 }
 
 // adviceForParent is advice for the input of a child that only its parent may retry.

@@ -36,11 +36,11 @@ func (x *explainer) rewindAdvice() string {
 		return ""
 	}
 	if strings.Contains(hold.Reason, wording.OtherInput) && x.v.acceptsInputs(h, h.Count+1) {
-		return fmt.Sprintf(". If the change is intended, keep the old value for older jobs with durable.Changed. If "+
-			"each recorded call still stands for the same work, you can instead accept their inputs with "+
-			"`fanfold job retry %s --from %s:%d`", x.j.ID, x.sp.Step.Name, h.Count+1)
+		return ". If the change is intended, keep the old value for older jobs with durable.Changed. If " +
+			"each recorded call still stands for the same work, you can instead accept their inputs with " +
+			x.command("retry", x.j.ID, "--from", fmt.Sprintf("%s:%d", x.sp.Step.Name, h.Count+1))
 	}
-	command := fmt.Sprintf("`fanfold job retry %s --from %s:%d`", x.j.ID, x.sp.Step.Name, hold.Entry)
+	command := x.command("retry", x.j.ID, "--from", fmt.Sprintf("%s:%d", x.sp.Step.Name, hold.Entry))
 	if harm := x.v.rewindHarm(x.j, x.step, hold.Entry); harm != "" {
 		return ". Deploy compatible code. " + x.cancelAdvice(h) + ". A rewind with " + command +
 			" needs an answer for " + harm
@@ -103,5 +103,5 @@ func (v View) replayAdvice(j *job.Job, n uint64) string {
 	if e.Kind == job.EntryReply && (v.State.Version < meta.VersionMessages || !e.Rejected()) {
 		verb = "fork" // under the same key, the request would have the same outcome
 	}
-	return fmt.Sprintf("%s: to run it again, use `fanfold job %s %s --from %s`", note, verb, j.ID, from)
+	return note + ": to run it again, use " + jobCommand(j.Namespace, verb, j.ID, "--from", from)
 }

@@ -8,15 +8,17 @@ import hashlib
 import os
 import secrets
 import ssl
+import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, overload
 
+from ._answers import Steps, answered, forced
 from ._batches import Batches
 from ._bulk import rejection, submit_all
 from ._certs import target
 from ._dead import DeadLetters
-from ._errors import Invalid, OutcomeUnknown, name_job
+from ._errors import Conflict, Invalid, OutcomeUnknown, name_job
 from ._graph import Workflow
 from ._job import Job, JobStatus, status_of
 from ._namespace import in_namespace
@@ -179,9 +181,12 @@ class Client:
         """Waits for a job's result as plain JSON: indefinitely for None, and not at all for 0."""
         return wait_for_result(self, job_id, timeout)
 
-    def cancel(self, job_id: str, reason: str = "") -> None:
-        """Cancels a job and stops its running tasks."""
-        self.call("CancelJob", {"id": job_id, "reason": reason})
+    def cancel(self, job_id: str, reason: str = "", *, force: bool = False) -> None:
+        """Cancels a job and stops its running tasks.
+
+        It needs `force` to stop a compensation, or if a parent may then compensate other jobs.
+        """
+        self.call("CancelJob", {"id": job_id, "reason": reason, **forced(force)})
 
     def signal(
         self,
@@ -210,9 +215,61 @@ class Client:
         }
         return self.call("SendSignal", message).get("id") or None
 
-    def retry(self, job_id: str) -> None:
-        """Runs the failed and canceled steps of a finished job again."""
-        self.call("RetryJob", {"id": job_id})
+    def retry(
+        self, job_id: str, *, no_effect: Steps = (), same_key: Steps = (), repeat: Steps = ()
+    ) -> None:
+        """Runs the failed and canceled steps of a finished job again.
+
+        If that could repeat or skip an effect, it raises Conflict, which names the steps and their
+        keys. Look those up, and name each step in an answer: it had `no_effect`, runs under the
+        `same_key`, or is to `repeat` its work. In the last two, "*" stands for all steps.
+        """
+        answers = answered(no_effect=no_effect, same_key=same_key, repeat=repeat)
+        self.call("RetryJob", {"id": job_id, **answers})
+
+    def bulk(
+        self,
+        action: str,
+        *,
+        all: bool = False,
+        per_second: int = 5000,
+        reason: str = "",
+        top_level: bool = False,
+        force: bool = False,
+        no_effect: Steps = (),
+        same_key: Steps = (),
+        repeat: Steps = (),
+        **match: Any,
+    ) -> int:
+        """Applies an action of `fanfold bulk`, such as "retry", and returns to how many jobs.
+
+        `match` has the fields of ListJobsRequest, such as workflow, queue, state and error. The
+        call waits until the operation has reached all jobs. If it has skipped any, as for a
+        missing answer, it raises Conflict.
+        """
+        for name, value in match.items():
+            if not value:  # an unset variable would select more jobs
+                raise Invalid(f"{name} is empty: give a value, or leave it out")
+        operation = {"action": action.upper().replace("-", "_"), "filter": match, "all": all}
+        operation |= answered(no_effect=no_effect, same_key=same_key, repeat=repeat) | forced(force)
+        if top_level:
+            operation["top_level"] = True
+        message = {"id": new_id(), "operation": operation, "reason": reason}
+        started = self.call("StartBulk", {**message, "jobs": per_second, "period_ms": 1000})["id"]
+        while True:
+            listed = self._read("ListBulks", {}).get("bulks", [])
+            status = next((s for s in listed if s["id"] == started), {"state": "no longer listed"})
+            if status["state"] != "RUNNING":
+                break
+            time.sleep(0.25)
+        if status["state"] != "DONE":
+            raise Conflict(f"bulk operation {started} is {status['state']}")
+        if "rejected" in status:
+            raise Conflict(
+                f"bulk operation {started} changed {status.get('done', 0)} jobs, and rejected "
+                f"{status['rejected']}; the last: {status.get('lastRejection', '')}"
+            )
+        return int(status.get("done", 0))
 
     def pause(self, job_id: str, *, before: str = "", reason: str = "") -> None:
         """Stops a job from starting tasks, now or before a step. Running tasks finish."""
@@ -222,10 +279,23 @@ class Client:
         """Resumes a paused job."""
         self.call("ResumeJob", {"id": job_id})
 
-    def change_input(self, job_id: str, value: Any, *, step: str = "") -> None:
-        """Replaces the input of an unfinished job, or of one of its waiting steps."""
+    def change_input(
+        self,
+        job_id: str,
+        value: Any,
+        *,
+        step: str = "",
+        no_effect: Steps = (),
+        same_key: Steps = (),
+        repeat: Steps = (),
+    ) -> None:
+        """Replaces the input of an unfinished job, or of one of its waiting steps.
+
+        A step that was tried needs an answer, as in retry.
+        """
         doc = self.upload(document(value, "the input"))
-        self.call("ChangeInput", {"id": job_id, "step": step, "input": doc})
+        answers = answered(no_effect=no_effect, same_key=same_key, repeat=repeat)
+        self.call("ChangeInput", {"id": job_id, "step": step, "input": doc, **answers})
 
     def fork(
         self,
@@ -233,13 +303,19 @@ class Client:
         from_step: str = "",
         *,
         results: Mapping[str, Any] | None = None,
+        no_effect: Steps = (),
+        repeat: Steps = (),
+        force: bool = False,
         **given: Any,
     ) -> Job[Any]:
         """Starts a new job from a step of another one, and reuses the earlier results.
 
-        `input` replaces the job's input, and `results` those of earlier steps.
+        `input` replaces the job's input, and `results` those of earlier steps. A step that may
+        have had its effect needs an answer, as in retry. The fork replaces a failed original, which
+        needs `force` for an attached child job.
         """
         message: dict[str, Any] = {"id": job_id, "from": from_step, "new_id": new_id()}
+        message |= answered(no_effect=no_effect, repeat=repeat) | forced(force)
         if "input" in given:
             message["input"] = {"inline": base(document(given.pop("input"), "the input"))}
         if given:

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from ._values import moment, new_id
+from ._answers import Steps, forced
+from ._values import moment
 
 if TYPE_CHECKING:
     from ._client import Client
@@ -46,29 +47,10 @@ class DeadLetters:
         match = {"workflow": workflow, "queue": queue, "error_type": error_type}
         return map(_dead, self._client._pages("ListDead", {"filter": match}, "jobs"))
 
-    def retry(self, job_id: str) -> None:
-        """Resumes a job where it failed."""
-        self._client.retry(job_id)
+    def retry(self, job_id: str, **answers: Steps) -> None:
+        """Resumes a job where it failed. It takes the answers of Client.retry."""
+        self._client.retry(job_id, **answers)
 
-    def discard(self, job_id: str, reason: str) -> None:
-        """Deletes a failed job permanently."""
-        self._client.call("DiscardJob", {"id": job_id, "reason": reason})
-
-    def redrive(
-        self,
-        *,
-        workflow: str = "",
-        queue: str = "",
-        error_type: str = "",
-        per_second: int = 100,
-        top_level: bool = False,
-    ) -> str:
-        """Retries the matching jobs in the background, and returns the redrive's ID.
-
-        With top_level, the top-level job of each matching child job is retried instead, once.
-        """
-        match = {"workflow": workflow, "queue": queue, "error_type": error_type}
-        message = {"id": new_id(), "filter": match, "jobs": per_second, "period_ms": 1000}
-        if top_level:
-            message["top_level"] = True
-        return str(self._client.call("StartRedrive", message)["id"])
+    def discard(self, job_id: str, reason: str, *, force: bool = False) -> None:
+        """Deletes a failed job permanently. Abandoning a stuck compensation needs `force`."""
+        self._client.call("DiscardJob", {"id": job_id, "reason": reason, **forced(force)})

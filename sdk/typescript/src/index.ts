@@ -8,7 +8,7 @@ export {
   type StopKind, Stopped, type TaskError,
 } from "./errors";
 export type { Arg, Ref } from "./graph";
-export type { Job, JobStatus, LogLine, StepStatus } from "./job";
+export type { Answers, Job, JobStatus, LogLine, StepStatus } from "./job";
 export type { JobCounts, JobFilter, JobState, ScheduleStatus } from "./listing";
 export { type AddOptions, type Backoff, type JobOptions, newId, type TaskOptions, type Unique } from "./options";
 export type { Limit, Queue, Retention } from "./queue";

@@ -19,6 +19,16 @@ export interface JobStatus {
   steps: StepStatus[];
 }
 
+/** Names steps. In `sameKey` and `repeat`, "*" stands for all. */
+export interface Answers {
+  /** Nothing has happened under their keys. */
+  noEffect?: string[];
+  /** They run again under their old keys. */
+  sameKey?: string[];
+  /** They are to do their work again. */
+  repeat?: string[];
+}
+
 export interface StepStatus {
   name: string;
   /** Such as PENDING, STARTED, RETRY or SUCCESS. */
@@ -184,9 +194,13 @@ export class Job<Out = unknown> {
     }
   }
 
-  /** Runs a failed or canceled job again, from where it stopped. */
-  async retry(): Promise<void> {
-    await this.#api.change("RetryJob", { id: this.id, namespace: this.#api.namespace });
+  /**
+   * Runs a failed or canceled job again, from where it stopped. If that could repeat an effect, it
+   * fails with the code CONFLICT, and names the steps and their keys. Look those up, and give an
+   * answer for each step.
+   */
+  async retry(answers?: Answers): Promise<void> {
+    await this.#api.change("RetryJob", { id: this.id, namespace: this.#api.namespace, answers });
   }
 
   /**

@@ -12,6 +12,18 @@ import { gate, startNode, until } from "./cluster.mjs";
 const node = await startNode();
 
 describe("an application", { concurrency: true }, () => {
+  test("retries an at-most-once task only with an answer", async (t) => {
+    const { ff, work } = node.client(t);
+    let calls = 0;
+    const wire = ff.task("wire", { atMostOnce: true }, () => (calls++ ? "paid" : Promise.reject(new Error("reset"))));
+    await work([wire]).ready();
+    const job = await wire.add(1);
+    await assert.rejects(job.result());
+    await assert.rejects(job.retry(), { code: "CONFLICT" });
+    await job.retry({ noEffect: ["wire"] });
+    assert.equal(await job.result(), "paid");
+  });
+
   test("counts, lists, retries and promotes jobs", async (t) => {
     const { ff, work } = node.client(t);
     let broken = true;

@@ -9,6 +9,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
+	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -195,7 +196,7 @@ func (m *mapping) failures(last *sdk.JobStatus) error {
 	// Unless the job ended early, every pending input has failed, even if no report arrived.
 	complete := !m.halted && m.Need == (Amount{}) && m.inherited == nil
 	pending, failed := m.in.pending(), 0
-	unreported := "see fanfold job tasks " + last.GetId()
+	unreported := "see " + cmdline.Command(last.GetNamespace(), "job", "tasks", last.GetId())
 	if cause := last.GetError().GetMessage(); cause != "" {
 		unreported += "; the job's error is: " + output.OneLine(cause)
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/dag/wording/cmdline"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 func jobCmd(a *cli.App) *cobra.Command {
@@ -50,17 +51,20 @@ const (
 var idStart = regexp.MustCompile(`^[0-7][0-9A-HJKMNP-TV-Za-hjkmnp-tv-z]{0,25}$`)
 
 // notAnID returns the error for an invalid ID, which is often a job's key.
-func notAnID(text, why string) error {
+func notAnID(namespace, text, why string) error {
+	const maxKeyShown = 128
 	search := "KEY"
-	if plainKey.MatchString(text) {
+	if len(text) <= maxKeyShown && text == cmdline.Quote(text) {
 		search = text
 	}
-	hint := "to find a job by its key or input, run `fanfold job list --text " + search + "`"
+	hint := "to find a job by its key or input, run `" + cmdline.Command(namespace, "job", "list", "--text", search) + "`"
 	return exit.With(exit.Usage, hint, fmt.Errorf("invalid job ID %.64q: %s", text, why))
 }
 
-// plainKey matches a key that a shell needs no quotes for.
-var plainKey = regexp.MustCompile(`^[\w.,:/@+=-]{1,128}$`)
+// jobCommand returns a command of `fanfold job` for a message about a job, in backquotes.
+func jobCommand(job *apiv1.JobStatus, verb string) string {
+	return "`" + cmdline.Command(job.GetNamespace(), "job", verb, job.GetId()) + "`"
+}
 
 // resolveJobID expands a prefix that matches exactly one job. Jobs are listed in ID order, so a
 // page of two is enough to detect an ambiguity.
@@ -69,9 +73,9 @@ func resolveJobID(ctx context.Context, client *apiclient.Client, namespace, id s
 	case id == "" || (beginsID && len(id) == idLength):
 		return id, nil
 	case !beginsID:
-		return "", notAnID(id, "expected 26 letters and digits")
+		return "", notAnID(namespace, id, "expected 26 letters and digits")
 	case len(id) < minIDPrefix:
-		return "", notAnID(id, fmt.Sprintf("give at least its first %d characters", minIDPrefix))
+		return "", notAnID(namespace, id, fmt.Sprintf("give at least its first %d characters", minIDPrefix))
 	}
 	begin := strings.ToUpper(id)
 	request := &apiv1.ListJobsRequest{

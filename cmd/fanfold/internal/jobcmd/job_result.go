@@ -150,7 +150,7 @@ func printResult(ctx context.Context, a *cli.App, client *apiclient.Client, answ
 		if note := encodedNote(end.Result); note != "" {
 			fmt.Fprintln(a.Err, "note: the value is", note)
 		} else if _, ok := asTable(end.Result); ok {
-			fmt.Fprintf(a.Err, "note: the value refers to a table; `fanfold job table %s` prints its rows\n", job.GetId())
+			fmt.Fprintf(a.Err, "note: the value refers to a table; %s prints its rows\n", jobCommand(job, "table"))
 		}
 		if _, err := fmt.Fprintf(a.Out, "%s\n", output.Document(a.Out, end.Result)); err != nil {
 			return err
@@ -181,8 +181,7 @@ func jobError(job *apiv1.JobStatus) error {
 	switch job.GetState() {
 	case "FAILURE":
 		return exit.With(exit.JobFailed,
-			fmt.Sprintf("see `fanfold job show %s`; fix the cause, then preview a retry with "+
-				"`fanfold job retry %[1]s --dry-run`", job.GetId()),
+			"see "+jobCommand(job, "show")+"; fix the cause, then run "+jobCommand(job, "retry"),
 			fmt.Errorf("job %s failed: %s", job.GetId(), taskError(job.GetError())))
 	case "CANCELED":
 		reason := job.GetCancelReason()

@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -135,7 +136,7 @@ func jobStatusTable(rows *output.Rows, job *apiv1.JobStatus, input []byte) {
 		rows.Add("reason", output.Dash(job.GetCancelReason()))
 	}
 	if u := job.GetUndo(); u != nil {
-		text := compensationText(u)
+		text := compensationText(job.GetNamespace(), u)
 		if u.GetState() == "UNDONE" && len(job.GetNotCompensated()) > 0 {
 			text += ", but INCOMPLETE"
 		}
@@ -187,13 +188,13 @@ func stepTask(step *apiv1.StepStatus) string {
 }
 
 // compensationText describes the compensation of a failed job.
-func compensationText(u *apiv1.UndoStatus) string {
+func compensationText(namespace string, u *apiv1.UndoStatus) string {
 	switch {
 	case u.GetId() == "":
 		return u.GetState() + ": " + u.GetReason()
 	case u.GetState() == "STUCK":
-		return fmt.Sprintf("STUCK: %s; to resume it, start with `fanfold job retry %s --dry-run`",
-			u.GetReason(), u.GetId())
+		return fmt.Sprintf("STUCK: %s; to resume it, run `%s`",
+			u.GetReason(), cmdline.Command(namespace, "job", "retry", u.GetId()))
 	case u.GetKeepsEarlierRuns():
 		return u.GetState() + " by job " + u.GetId() + ", except in runs that had continued as new"
 	case u.GetFinallyOnly():

@@ -144,13 +144,13 @@ func tableStep(job *apiv1.JobStatus) (string, error) {
 	case len(found) == 1 && found[0].Finish.GetState() == "SUCCESS":
 		return steps[0], nil
 	case !finished(job.GetState()):
-		return "", exit.With(exit.Conflict, "wait with `fanfold job watch "+job.GetId()+"`", errNotFinished(job))
+		return "", exit.With(exit.Conflict, "wait with "+jobCommand(job, "watch"), errNotFinished(job))
 	case job.GetState() != "SUCCESS":
 		return "", jobError(job)
 	case len(found) > 1:
 		return "", exit.Usagef("the job has %d tables: choose one with --step %s", len(found),
 			strings.Join(steps, " or --step "))
 	}
-	return "", exit.With(exit.Usage, "see `fanfold job result "+job.GetId()+"`",
+	return "", exit.With(exit.Usage, "see "+jobCommand(job, "result"),
 		fmt.Errorf("job %s has no table", job.GetId()))
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/dag/wording/cmdline"
 )
 
 // waitFailed replaces the advice in the error of a wait for something that the command has already
@@ -21,9 +22,6 @@ func waitFailed(err error, advice string) error {
 
 // jobContinues is the advice of waitFailed for a job that was submitted.
 func jobContinues(namespace, id string) string {
-	command := "fanfold job result " + id + " --wait"
-	if namespace != "" && namespace != "default" {
-		command += " --namespace " + namespace
-	}
+	command := cmdline.Command(namespace, "job", "result", id, "--wait")
 	return "the job continues, so do not submit it again; `" + command + "` prints its result"
 }

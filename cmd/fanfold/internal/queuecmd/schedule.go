@@ -2,7 +2,6 @@ package queuecmd
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -13,7 +12,8 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/dag/wording/cmdline"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -157,8 +157,8 @@ func showSchedule(rows *output.Rows, s *apiv1.ScheduleStatus) {
 			output.Duration(time.Since(time.UnixMilli(h.GetSinceMs())))+" ago, "+h.GetState())
 		rows.Add("", blockingJobText(h))
 		if s.GetSkipped() > 0 || s.GetWaitingTickMs() > 0 {
-			rows.Add("",
-				"to unblock it, run `fanfold job cancel "+h.GetJob()+"`, or allow concurrent runs with --overlap allow")
+			cancel := cmdline.Command(s.GetSchedule().GetNamespace(), "job", "cancel", h.GetJob())
+			rows.Add("", "to unblock it, run `"+cancel+"`, or allow concurrent runs with --overlap allow")
 		}
 	}
 	rows.Add("runs", fmt.Sprintf("%d fired, %d skipped, %d missed, %d rejected", s.GetFired(), s.GetSkipped(),
@@ -190,21 +190,7 @@ const recentRuns = 10
 // others of its workflow that mention its name.
 func olderRunsCommand(s *apiv1.ScheduleStatus) string {
 	set := s.GetSchedule()
-	command := "fanfold job list --workflow " + shellWord(s.GetWorkflow()) + " --text " + shellWord(set.GetName())
-	if set.GetNamespace() != "default" {
-		command += " --namespace " + shellWord(set.GetNamespace())
-	}
-	return command
-}
-
-var plainWord = regexp.MustCompile(`^[\w.,:/@+=-]+$`)
-
-// shellWord quotes a name for a POSIX shell, if it needs that.
-func shellWord(name string) string {
-	if plainWord.MatchString(name) {
-		return name
-	}
-	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+	return cmdline.Command(set.GetNamespace(), "job", "list", "--workflow", s.GetWorkflow(), "--text", set.GetName())
 }
 
 // latestRunFailed reports whether the newest run that has created a job has failed.

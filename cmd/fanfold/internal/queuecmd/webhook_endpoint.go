@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/dag/wording/cmdline"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/webhook"
 )
@@ -109,9 +110,10 @@ func hasEndpoint(known *apiv1.ListWebhooksResponse, name string) bool {
 }
 
 func webhookEndpointListCmd(a *cli.App) *cobra.Command {
-	cmd := webhookList(a, "endpoints", func(answer *apiv1.ListWebhooksResponse) {
+	var cmd *cobra.Command
+	cmd = webhookList(a, "endpoints", func(answer *apiv1.ListWebhooksResponse) {
 		answer.Sources = nil
-		noteEndpoints(a, answer.GetEndpoints())
+		noteEndpoints(a, cmd.Flag("namespace").Value.String(), answer.GetEndpoints())
 	}, func(rows *output.Rows, answer *apiv1.ListWebhooksResponse) {
 		rows.Add("ENDPOINT", "STATE", "URL", "EVENTS", "WORKFLOWS", "PENDING", "DELIVERED", "FAILED", "LAST")
 		for _, p := range answer.GetEndpoints() {
@@ -126,12 +128,12 @@ func webhookEndpointListCmd(a *cli.App) *cobra.Command {
 }
 
 // noteEndpoints warns on standard error about endpoints that miss events.
-func noteEndpoints(a *cli.App, endpoints []*apiv1.WebhookEndpointStatus) {
+func noteEndpoints(a *cli.App, namespace string, endpoints []*apiv1.WebhookEndpointStatus) {
 	for _, p := range endpoints {
 		switch {
 		case p.GetDisabled() != "":
-			fmt.Fprintf(a.Err, "note: %s is disabled: %s; enable it with `fanfold webhook endpoint resume %s`\n",
-				p.GetName(), p.GetDisabled(), p.GetName())
+			fmt.Fprintf(a.Err, "note: %s is disabled: %s; enable it with `%s`\n", p.GetName(), p.GetDisabled(),
+				cmdline.CommandOn(namespace, p.GetName(), "webhook", "endpoint", "resume"))
 		case p.GetDropped() > 0:
 			fmt.Fprintf(a.Err, "note: %d events for %s were dropped because too many deliveries were pending\n",
 				p.GetDropped(), p.GetName())

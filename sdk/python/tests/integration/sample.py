@@ -83,6 +83,11 @@ def fail(value=None):
         raise ValueError("broken\x1b[2J") from e
 
 
+@app.task(at_most_once=True)
+def wire(value=None):
+    raise ConnectionResetError
+
+
 @app.task
 def note_error(request, exc, traceback, path: str):
     with open(path, "a") as f:

@@ -4,9 +4,10 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from sample import add, fail, mul
+from sample import add, fail, mul, wire
 
 from fanfold import (
+    Conflict,
     Debounce,
     Exists,
     Invalid,
@@ -86,13 +87,28 @@ def test_dead_letters(fanfold_worker, fanfold_client, eventually):
     assert [(d.id, d.error_type) for d in dead.list(workflow=fail.name)] == [
         (jobs[1].id, "ValueError")
     ]
-    dead.redrive(error_type="ValueError")
+    assert fanfold_client.bulk("retry", error="ValueError") == 1
     eventually(
         lambda: len(fanfold_client.call("ListAttempts", {"id": jobs[1].id})["attempts"]) == 2
     )
-    started = dead.redrive(workflow="none", top_level=True)
-    redrives = fanfold_client.call("ListRedrives", {})["redrives"]
-    assert [r["id"] for r in redrives if r.get("topLevel")] == [started]
+    assert fanfold_client.bulk("retry", workflow="none", top_level=True) == 0
+    with pytest.raises(Invalid, match="queue is empty"):
+        fanfold_client.bulk("delete", state="FAILURE", queue="")
+
+
+def test_an_action_that_could_repeat_an_effect_needs_an_answer(fanfold_worker, fanfold_client):
+    client, job = fanfold_client, fanfold_client.submit(wire, None)
+    actions = [
+        lambda **answers: client.retry(job.id, **answers),
+        lambda **answers: client.bulk("retry", all=True, **answers),
+        lambda **answers: client.fork(job.id, **answers),
+    ]
+    for act in actions:
+        with pytest.raises(JobFailed):
+            client.result(job.id, 60)
+        with pytest.raises(Conflict, match="could repeat"):
+            act()
+        act(repeat="*")
 
 
 def test_every_call_gets_the_namespace_where_the_api_has_it():
