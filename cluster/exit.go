@@ -8,7 +8,6 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/diskwatchdog"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 )
 
 // Exit codes of a node that had to stop. They are a stable interface: a supervisor may act on them,
@@ -64,7 +63,7 @@ func (n *Node) corruptf(format string, args ...any) *ExitError {
 		"process, save what is intact with `fanfold backup --data %[1]s saved.backup`, move the directory aside, "+
 		"and run `fanfold restore saved.backup --id %[2]s --data %[1]s`. If other nodes have a leader, move the "+
 		"directory aside and start this node with --peers or --join. See docs/backup.md#a-damaged-data-directory",
-		cmdline.Quote(n.cfg.DataDir), n.cfg.NodeID)
+		wording.Quote(n.cfg.DataDir), n.cfg.NodeID)
 	return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(format, args...) + advice}
 }
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/engine"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -47,19 +46,19 @@ func freeSpace(s *apiv1.ClusterStatusResponse) string {
 	d := s.GetLargest()
 	what := fmt.Sprintf("(%s in queue %s) with `", humanize.Bytes(d.GetBytes()), d.GetQueue())
 	keepOne := func(state string) string {
-		return cmdline.CommandOn(d.GetNamespace(), d.GetQueue(), "queue", "set", "--keep", state+":count=1") + "`"
+		return wording.CommandOn(d.GetNamespace(), d.GetQueue(), "queue", "set", "--keep", state+":count=1") + "`"
 	}
 	switch d.GetKind() {
 	case "":
 		return "delete jobs; see docs/alerts.md#fanfoldjobsrejected"
 	case "replies":
-		return "delete replies " + what + cmdline.CommandOn("default", d.GetNamespace(), "namespace", "purge-replies") + "`"
+		return "delete replies " + what + wording.CommandOn("default", d.GetNamespace(), "namespace", "purge-replies") + "`"
 	case "unfinished": // queue purge only cancels
-		return "give up the backlog " + what + keepOne("canceled") + " and `" + cmdline.CommandOn(d.GetNamespace(), d.GetQueue(), "queue", "purge") + "`"
+		return "give up the backlog " + what + keepOne("canceled") + " and `" + wording.CommandOn(d.GetNamespace(), d.GetQueue(), "queue", "purge") + "`"
 	}
 	return "delete the jobs that ended as " + d.GetKind() + " " + what + keepOne(d.GetKind()) +
 		"; that keeps stuck compensations and uncollected detached children, which `" +
-		cmdline.CommandOn("default", d.GetNamespace(), "namespace", "storage") + "` measures"
+		wording.CommandOn("default", d.GetNamespace(), "namespace", "storage") + "` measures"
 }
 
 // rejoin is the procedure by which a node gets the leader's state on an empty disk.

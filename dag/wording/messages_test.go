@@ -40,6 +40,19 @@ func formatsOf(n ast.Node) (formats []string) {
 	return []string{"%"}
 }
 
+// mayTranslate reports whether n names anything of this package but the builders of commands, whose
+// results are fixed, or hides that by renaming the import.
+func mayTranslate(n ast.Node) bool {
+	switch n := n.(type) {
+	case *ast.ImportSpec:
+		return n.Name != nil && strings.HasSuffix(n.Path.Value, `/dag/wording"`)
+	case *ast.SelectorExpr:
+		pkg, ok := n.X.(*ast.Ident)
+		return ok && pkg.Name == "wording" && !slices.Contains([]string{"Command", "CommandOn", "Quote"}, n.Sel.Name)
+	}
+	return false
+}
+
 func TestRules_MatchTheSource(t *testing.T) {
 	source := map[string]bool{}
 	collect := func(path string, _ fs.DirEntry, err error) error {
@@ -54,9 +67,9 @@ func TestRules_MatchTheSource(t *testing.T) {
 		for n := range ast.Preorder(file) {
 			for _, format := range formatsOf(n) {
 				source[format], source[strings.TrimPrefix(format, "dag: ")] = true, true
-				if strings.HasSuffix(format, "/dag/wording") && dir != "view" {
-					t.Errorf("%s imports this package, but a translation must never reach the replicated state", path)
-				}
+			}
+			if mayTranslate(n) && dir != "view" {
+				t.Errorf("%s uses this package, but a translation must never reach the replicated state", path)
 			}
 		}
 		return nil

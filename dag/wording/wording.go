@@ -3,7 +3,8 @@
 // A message that can reach the replicated state must never change, or replicas of two releases
 // would store different bytes. So it is translated when it is read, which also covers jobs that
 // earlier releases stored. The translations may change at any time: never store one, and never use
-// one in a task's input or in a journal that a worker replays.
+// one in a task's input or in a journal that a worker replays. Only Command, CommandOn and Quote are
+// fixed.
 package wording
 
 import (

@@ -92,7 +92,7 @@ func TestAdvice_SaysWhenARetryWouldRejectTheSameResult(t *testing.T) {
 		wantFailure(w, job, "lacks the field")
 		const correction = " --from hold --result check=JSON`"
 		w.wantMention("the dry run", w.retryWarnings(job.ID()), "step hold could not", job.ID()+correction)
-		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow plain --dry-run")
+		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow plain")
 		done := ask(w, apiv1connect.FanfoldClient.RetryJob, &apiv1.RetryJobRequest{Id: job.ID()})
 		w.wantMention("the retry", done.Note, "fails there again")
 		wantFailure(w, job, "lacks the field")

@@ -286,7 +286,7 @@ func TestFirst_LoserIsCompensatedWhenTheRunEndsUnlessItIsTaken(t *testing.T) {
 func TestCall_WaitsWhileItsCompensationIsStuck(t *testing.T) {
 	for want, release := range map[string]func(s *till, compensation string) error{
 		"fanfold.Timeout ":      func(s *till, id string) error { return s.Client().Retry(s.ctx, id) },
-		"fanfold.Timeout STUCK": func(s *till, id string) error { return s.Client().Purge(s.ctx, id) },
+		"fanfold.Timeout STUCK": func(s *till, id string) error { return s.abandon(id) },
 	} {
 		atTill(t, func(s *till) {
 			f := durable.Define("order", func(ctx context.Context, _ int) (string, error) {

@@ -109,7 +109,7 @@ func TestRewind_WaitsForAStuckCompensationOfARemovedCall(t *testing.T) {
 				case "purge":
 					w.must(w.Client().Purge(w.ctx, removed))
 				case "discard":
-					w.must(w.Client().Purge(w.ctx, <-compensation))
+					w.must(w.abandon(<-compensation))
 					time.Sleep(3 * time.Minute)
 					if got := fmt.Sprint(w.problems()); !strings.Contains(got, "NOT_COMPENSATED: fanfold job show "+removed) {
 						w.Errorf("the function waits, and the problems are %s", got)

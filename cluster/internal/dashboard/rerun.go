@@ -39,6 +39,7 @@ type rerunView struct {
 	NewID    string   // so that a form that is sent twice starts one job
 	Replaces bool
 	Force    bool
+	Obstacle string // what only force overcomes
 }
 
 // Previewed identifies what the user accepts by pressing the page's button.
@@ -178,6 +179,9 @@ func (d *dashboard) previewRerun(
 	v.Warnings = plan.GetWarnings()
 	v.Signals = plan.GetSignals()
 	v.Questions = questionsOf(plan.GetQuestions(), form)
+	if len(v.Questions) == 0 {
+		v.Obstacle = withoutCommands(plan.GetRefusal())
+	}
 	return nil
 }
 

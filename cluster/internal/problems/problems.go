@@ -17,7 +17,6 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
 	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -225,11 +224,11 @@ func sentence(text string) string {
 }
 
 // command returns a fanfold command for the namespace.
-func (f *Facts) command(words ...string) string { return cmdline.Command(f.Namespace, words...) }
+func (f *Facts) command(words ...string) string { return wording.Command(f.Namespace, words...) }
 
 // commandOn returns a command whose argument is a name.
 func (f *Facts) commandOn(name string, words ...string) string {
-	return cmdline.CommandOn(f.Namespace, name, words...)
+	return wording.CommandOn(f.Namespace, name, words...)
 }
 
 // explain returns the command that explains a task.

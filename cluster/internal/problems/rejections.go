@@ -6,7 +6,6 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
 	"github.com/fanfold/fanfold/dag/wording"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -32,7 +31,7 @@ func (f *Facts) fullQuotas() (all []found) {
 		for _, limit := range raised {
 			words = append(words, "--"+limit)
 		}
-		p.Command = cmdline.CommandOn("default", f.Namespace, words...) // it has no flag --namespace
+		p.Command = wording.CommandOn("default", f.Namespace, words...) // it has no flag --namespace
 		all = append(all, found{p, "the namespace"})
 	}
 	for _, q := range f.Queues {
@@ -56,7 +55,7 @@ func (f *Facts) keptEvidence() string {
 		return ""
 	}
 	return fmt.Sprintf(" Retention keeps the jobs of %s, which %s measures.",
-		humanize.Plural(uint64(n), "stuck compensation"), cmdline.CommandOn("default", f.Namespace, "namespace", "storage"))
+		humanize.Plural(uint64(n), "stuck compensation"), wording.CommandOn("default", f.Namespace, "namespace", "storage"))
 }
 
 // fullQuota returns a problem if a quota is reached. raised has all of its limits, as in

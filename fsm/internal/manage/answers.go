@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
@@ -164,14 +163,14 @@ func (q Questions) Refusal(action string, j *job.Job) *refusal.Refusal {
 			if field == "no_effect" {
 				name = e.Answer()
 			}
-			flag := "--" + strings.ReplaceAll(field, "_", "-") + " " + cmdline.Quote(name)
+			flag := "--" + strings.ReplaceAll(field, "_", "-") + " " + wording.Quote(name)
 			if !slices.Contains(flags[field], flag) {
 				flags[field] = append(flags[field], flag)
 			}
 		}
 	}
 	if q.TooLarge {
-		flags["repeat"] = []string{"--repeat " + cmdline.Quote(allSteps)}
+		flags["repeat"] = []string{"--repeat " + wording.Quote(allSteps)}
 	}
 	var choices []string
 	for _, choice := range [][2]string{

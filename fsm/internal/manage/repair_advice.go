@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
@@ -42,7 +41,7 @@ func (p *planner) warn(text string) {
 
 // JobCommand returns a command of `fanfold job` for j. Further flags may follow it.
 func JobCommand(j *job.Job, verb string) string {
-	return cmdline.Command(j.Namespace, "job", verb, j.ID.String())
+	return wording.Command(j.Namespace, "job", verb, j.ID.String())
 }
 
 // plainRetry returns the command that retries j with its old input.
@@ -58,10 +57,10 @@ func (t repairTarget) command(noEffect []string) string {
 	var text strings.Builder
 	text.WriteString("`" + JobCommand(t.job, "retry"))
 	if t.step != "" {
-		text.WriteString(" --step " + cmdline.Quote(t.step))
+		text.WriteString(" --step " + wording.Quote(t.step))
 	}
 	for _, label := range noEffect {
-		text.WriteString(" --no-effect " + cmdline.Quote(label))
+		text.WriteString(" --no-effect " + wording.Quote(label))
 	}
 	return text.String() + " -i INPUT`"
 }
@@ -98,7 +97,7 @@ func (p *planner) adviseFork(
 		}
 	}
 	r.Message += ". A new job repeats nothing if you start it with `" + JobCommand(j, "fork") +
-		" --from " + cmdline.Quote(j.Plan.Graph.Step(from).Name) + " -i INPUT`"
+		" --from " + wording.Quote(j.Plan.Graph.Step(from).Name) + " -i INPUT`"
 	return r
 }
 
@@ -122,7 +121,7 @@ func (p *planner) adviseOnItem(r *refusal.Refusal, j *job.Job, i uint32) *refusa
 	if s.Kind != dag.StepMap || group == nil || j.Steps[i].Compensated() {
 		return r
 	}
-	submit := "`" + cmdline.Command(j.Namespace, "submit", "--task", s.Task)
+	submit := "`" + wording.Command(j.Namespace, "submit", "--task", s.Task)
 	if j.AtMostOnce(j.Ref(i)) { // the option may come from the workflow, which the new job lacks
 		submit += " --at-most-once"
 	}
@@ -142,7 +141,7 @@ func (p *planner) adviseOnItem(r *refusal.Refusal, j *job.Job, i uint32) *refusa
 		"again, submit the corrected one as a job of its own. The commands are `%s --step %s "+
 		"--tolerate %d`, %s and %s. Otherwise %s",
 		item.Shard, job.IdempotencyKey(item, s.Name, j.TimesUndone(p.a, i, s)), JobCommand(j, "set"),
-		cmdline.Quote(s.Name), group.Dead-group.Discarded+1, retry, submit, otherwise)
+		wording.Quote(s.Name), group.Dead-group.Discarded+1, retry, submit, otherwise)
 	if stored := p.a.Get(record.KeyTask(item)); stored != nil {
 		w := &job.CappedBuffer{Max: maxShownInput}
 		src := job.Source{InlineValues: j.InlineValues, R: p.a, ID: j.ID, Graph: j.Plan.Graph}

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -60,7 +59,7 @@ func OverBudget(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) *refusal.Refusal
 		if q.Control.Draining && !(from == txn.FromWebhook && q.Live.Jobs < SpareJobs && q.Live.Bytes < SpareBytes) {
 			undrain := "fanfold queue undrain " + name // a schedule stores the text
 			if t.Since(meta.VersionSuggestions) {
-				undrain = cmdline.CommandOn(c.Namespace, name, "queue", "undrain")
+				undrain = wording.CommandOn(c.Namespace, name, "queue", "undrain")
 			}
 			return refusal.New(refusal.CodeQueueDraining,
 				"queue %q is drained and takes no new jobs: use another queue, or `%s`", name, undrain)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/dag/wording"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/fsm/internal/children"
 	"github.com/fanfold/fanfold/fsm/internal/compensation"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -157,7 +156,7 @@ func (x *explainer) command(verb string, id record.JobID, flags ...string) strin
 }
 
 func jobCommand(namespace, verb string, id record.JobID, flags ...string) string {
-	return "`" + cmdline.Command(namespace, append([]string{"job", verb, id.String()}, flags...)...) + "`"
+	return "`" + wording.Command(namespace, append([]string{"job", verb, id.String()}, flags...)...) + "`"
 }
 
 // retriedMember explains an ended job that keeps its key for a job of its family that was retried

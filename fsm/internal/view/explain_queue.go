@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -22,7 +21,7 @@ func (x *explainer) pending(ref record.TaskRef) {
 	before := len(x.e.Reasons)
 	x.diskPaused("dispatches no tasks")
 	if w.QueuePaused {
-		resume := cmdline.CommandOn(x.j.Namespace, w.Queue, "queue", "resume")
+		resume := wording.CommandOn(x.j.Namespace, w.Queue, "queue", "resume")
 		text := "queue " + w.Queue + " is paused; resume it with `" + resume + "`"
 		x.add(Reason{Why: WhyQueuePaused, Queue: w.Queue, Text: text})
 	}

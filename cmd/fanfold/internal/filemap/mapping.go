@@ -9,7 +9,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -196,7 +195,7 @@ func (m *mapping) failures(last *sdk.JobStatus) error {
 	// Unless the job ended early, every pending input has failed, even if no report arrived.
 	complete := !m.halted && m.Need == (Amount{}) && m.inherited == nil
 	pending, failed := m.in.pending(), 0
-	unreported := "see " + cmdline.Command(last.GetNamespace(), "job", "tasks", last.GetId())
+	unreported := "see " + wording.Command(last.GetNamespace(), "job", "tasks", last.GetId())
 	if cause := last.GetError().GetMessage(); cause != "" {
 		unreported += "; the job's error is: " + output.OneLine(cause)
 	}

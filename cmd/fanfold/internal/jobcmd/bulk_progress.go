@@ -14,7 +14,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -24,8 +23,8 @@ func (r *bulkRun) follow(ctx context.Context, found *statusview.Preview) error {
 	status, err := r.await(ctx)
 	if err != nil {
 		fmt.Fprintf(r.app.Err, "operation %s may still be running: `%s` shows it, and `%s` ends it\n", r.request.Id,
-			cmdline.Command(r.request.Namespace, "bulk", "list"),
-			cmdline.Command(r.request.Namespace, "bulk", "stop", r.request.Id))
+			wording.Command(r.request.Namespace, "bulk", "list"),
+			wording.Command(r.request.Namespace, "bulk", "stop", r.request.Id))
 		return err
 	}
 	r.app.Note("%d jobs were %s", status.GetDone(), r.done)
@@ -127,7 +126,7 @@ func bulkStopCmd(a *cli.App) *cobra.Command {
 			}
 			outcome := "stopped"
 			if answer.GetEnded() {
-				outcome = "the operation had already finished; see `" + cmdline.Command(namespace, "bulk", "list") + "`"
+				outcome = "the operation had already finished; see `" + wording.Command(namespace, "bulk", "list") + "`"
 			}
 			return a.Printer().Message(answer, func(rows *output.Rows) { rows.Add(outcome) })
 		})

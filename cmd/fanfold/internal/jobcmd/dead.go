@@ -11,7 +11,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -157,6 +156,6 @@ func noteMessages(a *cli.App, namespace string, groups []*apiv1.DeadGroup) {
 	}
 	if mixed {
 		fmt.Fprintln(a.Err, "\nto retry the jobs with one message:",
-			cmdline.Command(namespace, "bulk", "retry", "--error", "MESSAGE"))
+			wording.Command(namespace, "bulk", "retry", "--error", "MESSAGE"))
 	}
 }

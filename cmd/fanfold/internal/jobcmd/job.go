@@ -11,7 +11,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -54,16 +53,16 @@ var idStart = regexp.MustCompile(`^[0-7][0-9A-HJKMNP-TV-Za-hjkmnp-tv-z]{0,25}$`)
 func notAnID(namespace, text, why string) error {
 	const maxKeyShown = 128
 	search := "KEY"
-	if len(text) <= maxKeyShown && text == cmdline.Quote(text) {
+	if len(text) <= maxKeyShown && text == wording.Quote(text) {
 		search = text
 	}
-	hint := "to find a job by its key or input, run `" + cmdline.Command(namespace, "job", "list", "--text", search) + "`"
+	hint := "to find a job by its key or input, run `" + wording.Command(namespace, "job", "list", "--text", search) + "`"
 	return exit.With(exit.Usage, hint, fmt.Errorf("invalid job ID %.64q: %s", text, why))
 }
 
 // jobCommand returns a command of `fanfold job` for a message about a job, in backquotes.
 func jobCommand(job *apiv1.JobStatus, verb string) string {
-	return "`" + cmdline.Command(job.GetNamespace(), "job", verb, job.GetId()) + "`"
+	return "`" + wording.Command(job.GetNamespace(), "job", verb, job.GetId()) + "`"
 }
 
 // resolveJobID expands a prefix that matches exactly one job. Jobs are listed in ID order, so a

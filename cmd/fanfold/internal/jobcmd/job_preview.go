@@ -8,7 +8,6 @@ import (
 	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -73,6 +72,6 @@ func (b bulkAction) hintAtChildren(a *cli.App, found *statusview.Preview, namesp
 		words = append(words, "--descendants")
 	}
 	if found.LeavesChildren() {
-		a.Note("for its child jobs, use `%s`", cmdline.Command(namespace, words...))
+		a.Note("for its child jobs, use `%s`", wording.Command(namespace, words...))
 	}
 }

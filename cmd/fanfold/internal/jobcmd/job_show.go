@@ -13,7 +13,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -194,7 +193,7 @@ func compensationText(namespace string, u *apiv1.UndoStatus) string {
 		return u.GetState() + ": " + u.GetReason()
 	case u.GetState() == "STUCK":
 		return fmt.Sprintf("STUCK: %s; to resume it, run `%s`",
-			u.GetReason(), cmdline.Command(namespace, "job", "retry", u.GetId()))
+			u.GetReason(), wording.Command(namespace, "job", "retry", u.GetId()))
 	case u.GetKeepsEarlierRuns():
 		return u.GetState() + " by job " + u.GetId() + ", except in runs that had continued as new"
 	case u.GetFinallyOnly():

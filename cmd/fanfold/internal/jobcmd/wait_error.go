@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 )
 
 // waitFailed replaces the advice in the error of a wait for something that the command has already
@@ -22,6 +21,6 @@ func waitFailed(err error, advice string) error {
 
 // jobContinues is the advice of waitFailed for a job that was submitted.
 func jobContinues(namespace, id string) string {
-	command := cmdline.Command(namespace, "job", "result", id, "--wait")
+	command := wording.Command(namespace, "job", "result", id, "--wait")
 	return "the job continues, so do not submit it again; `" + command + "` prints its result"
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -157,7 +156,7 @@ func showSchedule(rows *output.Rows, s *apiv1.ScheduleStatus) {
 			output.Duration(time.Since(time.UnixMilli(h.GetSinceMs())))+" ago, "+h.GetState())
 		rows.Add("", blockingJobText(h))
 		if s.GetSkipped() > 0 || s.GetWaitingTickMs() > 0 {
-			cancel := cmdline.Command(s.GetSchedule().GetNamespace(), "job", "cancel", h.GetJob())
+			cancel := wording.Command(s.GetSchedule().GetNamespace(), "job", "cancel", h.GetJob())
 			rows.Add("", "to unblock it, run `"+cancel+"`, or allow concurrent runs with --overlap allow")
 		}
 	}
@@ -190,7 +189,7 @@ const recentRuns = 10
 // others of its workflow that mention its name.
 func olderRunsCommand(s *apiv1.ScheduleStatus) string {
 	set := s.GetSchedule()
-	return cmdline.Command(set.GetNamespace(), "job", "list", "--workflow", s.GetWorkflow(), "--text", set.GetName())
+	return wording.Command(set.GetNamespace(), "job", "list", "--workflow", s.GetWorkflow(), "--text", set.GetName())
 }
 
 // latestRunFailed reports whether the newest run that has created a job has failed.

@@ -16,7 +16,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -177,7 +176,7 @@ func noteNextRuns(ctx context.Context, a *cli.App, client *apiclient.Client, m *
 	switch {
 	case m.GetPaused():
 		fmt.Fprintf(a.Err, "note: the schedule is paused; resume it with `%s`\n",
-			cmdline.CommandOn(m.GetNamespace(), m.GetName(), "schedule", "resume"))
+			wording.CommandOn(m.GetNamespace(), m.GetName(), "schedule", "resume"))
 	case len(ticks) == 0 && m.GetEndMs() != 0:
 		fmt.Fprintln(a.Err, "note: the schedule has no future runs; --end none removes its end time")
 	case len(ticks) == 0:

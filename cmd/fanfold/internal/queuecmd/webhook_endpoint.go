@@ -10,7 +10,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/webhook"
@@ -133,7 +132,7 @@ func noteEndpoints(a *cli.App, namespace string, endpoints []*apiv1.WebhookEndpo
 		switch {
 		case p.GetDisabled() != "":
 			fmt.Fprintf(a.Err, "note: %s is disabled: %s; enable it with `%s`\n", p.GetName(), p.GetDisabled(),
-				cmdline.CommandOn(namespace, p.GetName(), "webhook", "endpoint", "resume"))
+				wording.CommandOn(namespace, p.GetName(), "webhook", "endpoint", "resume"))
 		case p.GetDropped() > 0:
 			fmt.Fprintf(a.Err, "note: %d events for %s were dropped because too many deliveries were pending\n",
 				p.GetDropped(), p.GetName())

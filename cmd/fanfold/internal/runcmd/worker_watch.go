@@ -12,7 +12,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -71,7 +70,7 @@ s3://BUCKET/PREFIX/*.png watches a bucket.`,
 			}
 			a.NoteMissingWorkers(cmd.Context(), nodes, namespace, graph)
 			fmt.Fprintf(a.Err, "watching %s; schedule %s remains after this worker exits: remove it with `%s`\n",
-				args[1], args[0], cmdline.CommandOn(namespace, args[0], "schedule", "delete"))
+				args[1], args[0], wording.CommandOn(namespace, args[0], "schedule", "delete"))
 			worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{queue: 1}, Logger: logger})
 			worker.Register(watch)
 			return workerError(worker.Run(cmd.Context()))

@@ -11,7 +11,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
-	"github.com/fanfold/fanfold/dag/wording/cmdline"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -92,7 +91,7 @@ func (s *session) showRemoteErrors(ctx context.Context, since time.Time) {
 			s.display.Note(line.GetText())
 			shown++
 		case shown == maxRemoteLines:
-			s.display.Note("more is in `" + cmdline.Command(s.namespace(ctx), "job", "logs", s.checkpoint.Job) + "`")
+			s.display.Note("more is in `" + wording.Command(s.namespace(ctx), "job", "logs", s.checkpoint.Job) + "`")
 			shown++
 		}
 	}

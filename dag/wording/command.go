@@ -1,13 +1,14 @@
-// Package cmdline (server internals) builds the commands that messages suggest.
-//
-// Unlike the translations of package wording, it also serves messages that the state machine stores.
+package wording, it also serves messages that the state machine stores.
 // So its results must not change.
-package cmdline
+package wording
 
 import (
 	"slices"
 	"strings"
 )
+
+// Unlike the translations, these functions also serve messages that the state machine stores. So their
+// results must not change.
 
 // Command returns a fanfold command that a message suggests. People paste it, so it names any namespace
 // but the default, or it would change the object of the same name there. namespace may be "".
