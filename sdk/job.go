@@ -104,7 +104,9 @@ func (j *Job[Out]) Cancel(ctx context.Context, reason string) error {
 }
 
 // Retry resumes a failed or canceled job. See [Client.Retry].
-func (j *Job[Out]) Retry(ctx context.Context) error { return j.client.Retry(ctx, j.id) }
+func (j *Job[Out]) Retry(ctx context.Context, answers ...Answers) error {
+	return j.client.Retry(ctx, j.id, answers...)
+}
 
 // Purge deletes the job. See [Client.Purge].
 func (j *Job[Out]) Purge(ctx context.Context) error { return j.client.Purge(ctx, j.id) }

@@ -52,13 +52,18 @@ func (w *world) wantQuestion(err error, parts ...string) {
 	}
 }
 
+type refundUnit interface {
+	sdk.Submittable[string, string]
+	sdk.Registrable
+}
+
 // refunds returns each form of a credit note that has a compensation, followed by a payout that has none.
-func (b *teller) refunds() map[string]sdk.Submittable[string, string] {
+func (b *teller) refunds() map[string]refundUnit {
 	note := sdk.WithUndo(b.task("note"), b.reversal("note"))
 	payout := sdk.NewTask("payout", b.pay)
 	child := sdk.NewWorkflow("payout", func(in sdk.Ref[string]) sdk.Ref[string] { return sdk.Then(in, payout) })
 	type ref = sdk.Ref[string]
-	return map[string]sdk.Submittable[string, string]{
+	return map[string]refundUnit{
 		"task":  sdk.NewWorkflow("refund", func(in ref) ref { return sdk.Then(sdk.Then(in, note), payout) }),
 		"child": sdk.NewWorkflow("refund", func(in ref) ref { return sdk.ThenJob(sdk.Then(in, note), child) }),
 		"step": durable.Define("refund", func(ctx context.Context, in string) (string, error) {
@@ -80,7 +85,10 @@ func TestRetry_AsksBeforeAPayoutGetsANewKey(t *testing.T) {
 			t.Run(fmt.Sprint(form, answer), func(t *testing.T) {
 				atTeller(t, func(b *teller) {
 					refund := b.refunds()[form]
-					b.serve(refund, b.task("undo"), sdk.NewTask("payout", b.pay))
+					b.serve(refund, b.task("undo"))
+					if form == "call" {
+						b.serve(sdk.NewTask("payout", b.pay))
+					}
 					job := submit(b.world, refund, "ann")
 					for _, repaired := range []bool{false, true} {
 						wantFailure(b.world, job)

@@ -123,7 +123,7 @@ func TestAsk_AnotherButtonHoldsTheJob(t *testing.T) {
 		o.answer(o.read("pay"), "Pay 1")
 		wantResult(o.world, job, 1)
 		for _, button := range []sdk.Answer[int]{{Label: "Pay 900", Value: 1}, {Label: "Pay 1", Value: 900}} {
-			fork, err := o.Client().Fork(o.ctx, job.ID(), "pay", sdk.WithInput(button))
+			fork, err := o.Client().Fork(o.ctx, job.ID(), "pay", sdk.WithInput(button), sdk.WithAnswers(anyway))
 			o.must(err)
 			time.Sleep(5 * time.Second)
 			if held := o.journal(fork).Held; !strings.Contains(held, "other answers") {

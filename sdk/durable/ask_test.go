@@ -215,12 +215,12 @@ func TestAsk_ARewindOrForkThatRepeatsTheWaitAsksAgain(t *testing.T) {
 			o.must(job.Retry(o.ctx)) // keeps the wait
 			wantFailure(o.world, job, "ann:true")
 
-			fork, err := o.Client().Fork(o.ctx, job.ID(), from)
+			fork, err := o.Client().Fork(o.ctx, job.ID(), from, sdk.WithAnswers(anyway))
 			o.must(err)
 			o.answer(o.read("pay"), "No")
 			wantFailure(o.world, f.Attach(o.Client(), fork), "ann:false")
 
-			o.must(o.Client().RetryFrom(o.ctx, job.ID(), from))
+			o.must(o.Client().RetryFrom(o.ctx, job.ID(), from, sameKeys))
 			o.answer(o.read("pay"), "No")
 			wantFailure(o.world, job, "ann:false")
 		}
@@ -235,7 +235,7 @@ func TestAsk_AForkOfAWaitingJobHasItsOwnQuestion(t *testing.T) {
 		o.serve(f)
 		job := submit(o.world, f, 0)
 		original := o.read("pay")
-		fork, err := o.Client().Fork(o.ctx, job.ID(), "answer to allow")
+		fork, err := o.Client().Fork(o.ctx, job.ID(), "answer to allow", sdk.WithAnswers(anyway))
 		o.must(err)
 		o.answer(original, "Yes")
 		o.answer(o.read("pay"), "No")
@@ -397,7 +397,7 @@ func (o *office) retryOrder(approve func(amount sdk.Ref[int64]) sdk.Ref[sdk.Rece
 	o.answer(o.read("pay 20"), "Yes")
 	wantFailure(o.world, job, "approved: true")
 	time.Sleep(time.Second)
-	o.must(job.Retry(o.ctx))
+	o.must(job.Retry(o.ctx, anyway))
 	o.answer(o.read("pay 40"), "No")
 	wantFailure(o.world, job, "approved: false")
 }

@@ -243,7 +243,7 @@ func TestCancel_ARewindRunsTheCompensatedCallAgain(t *testing.T) {
 		s.must(job.Cancel(s.ctx, "impatient"))
 		wantFailure(s.world, job, "impatient")
 		keeps.Store(true)
-		s.must(s.Client().RetryFrom(s.ctx, job.ID(), "decide"))
+		s.must(s.Client().RetryFrom(s.ctx, job.ID(), "decide", sameKeys))
 		wantResult(s.world, job, 2)
 		s.wantEffects("charge:2 refund:2 charge:2")
 		if s.distinctKeys() != 3 {

@@ -68,7 +68,7 @@ func TestCommit_RetryDoesNotRepeat(t *testing.T) {
 		}, s.task("undo"))
 		wantFailure(s.world, job)
 		up.Store(true)
-		s.must(s.Client().Retry(s.ctx, job.ID()))
+		s.must(s.Client().Retry(s.ctx, job.ID(), sameKeys))
 		wantResult(s.world, job, 7)
 		s.wantEffects("reserve charge:1 ship undo:ship ship")
 	})
@@ -153,7 +153,7 @@ func TestCommit_AStepKeepsItsKeyThroughRetries(t *testing.T) {
 		job := submit(w, order, 0)
 		for range 2 {
 			wantFailure(w, job, "no mail server")
-			w.must(w.Client().Retry(w.ctx, job.ID()))
+			w.must(w.Client().Retry(w.ctx, job.ID(), sameKeys))
 		}
 		wantResult(w, job, true)
 	})

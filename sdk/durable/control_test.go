@@ -69,7 +69,7 @@ func TestRetry_RunsAgainOnlyWhatWasCompensatedOrCameLater(t *testing.T) {
 			w.Errorf("the error %+v has lost its identity", e)
 		}
 		fixed.Store(true)
-		w.must(job.Retry(w.ctx))
+		w.must(job.Retry(w.ctx, anyway))
 		wantResult(w, job, 7)
 		w.wantEffects("check charge undo:charge charge")
 		if w.distinctKeys() != 4 {

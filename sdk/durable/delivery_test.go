@@ -33,7 +33,9 @@ func (w *world) wantBalance(name string, want int) {
 func (w *world) resend(id, from string) {
 	w.Helper()
 	w.must(w.Client().Call(w.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.RetryJob(ctx, &apiv1.RetryJobRequest{Id: id, From: from, Resend: true})
+		_, err := api.RetryJob(ctx, &apiv1.RetryJobRequest{
+			Id: id, From: from, Resend: true, Answers: &apiv1.Answers{SameKey: sameKeys.SameKey},
+		})
 		return err
 	}))
 }
@@ -63,7 +65,7 @@ func TestRewind_SendsAChangedMessageOnlyOnRequest(t *testing.T) {
 		job := submit(w, f, 0)
 		wantFailure(w, job, "total 10,")
 		amount.Store(25)
-		w.must(w.Client().RetryFrom(w.ctx, job.ID(), "lookup"))
+		w.must(w.Client().RetryFrom(w.ctx, job.ID(), "lookup", sameKeys))
 		time.Sleep(time.Second)
 		w.wantHeld(job.ID(), "--from f:3 --resend")
 		w.wantEffects("mail:10")
@@ -96,7 +98,7 @@ func TestRewind_KeepsNoReceiptOfACompensatedMessage(t *testing.T) {
 		job := submit(w, f, 0)
 		time.Sleep(time.Second)
 		lose.Store(true)
-		w.must(w.Client().RetryFrom(w.ctx, job.ID(), "start mail"))
+		w.must(w.Client().RetryFrom(w.ctx, job.ID(), "start mail", anyway))
 		time.Sleep(time.Second)
 		w.must(job.Cancel(w.ctx, ""))
 		wantFailure(w, job)
@@ -148,7 +150,7 @@ func TestRewind_NoticesAChangeToAnUnrecordedMessage(t *testing.T) {
 			job := submit(w, f, 0)
 			time.Sleep(time.Second)
 			first.Store(false)
-			w.must(w.Client().RetryFrom(w.ctx, job.ID(), "lookup"))
+			w.must(w.Client().RetryFrom(w.ctx, job.ID(), "lookup", sameKeys))
 			time.Sleep(time.Second)
 			w.wantHeld(job.ID(), "--resend")
 			w.resend(job.ID(), "2")
@@ -176,7 +178,7 @@ func TestRewind_RepeatsARejectedRequest(t *testing.T) {
 		job := submit(w, f, 50)
 		for range 2 {
 			wantFailure(w, job, "declined")
-			w.must(w.Client().RetryFrom(w.ctx, job.ID(), "2"))
+			w.must(w.Client().RetryFrom(w.ctx, job.ID(), "2", sameKeys))
 		}
 		wantResult(w, job, 50)
 	})

@@ -36,7 +36,7 @@ func TestRetryFrom_AndFork_RunAReportedFailureAgain(t *testing.T) {
 		up.Store(true)
 		w.must(job.Retry(w.ctx))
 		wantFailure(w, job)
-		advice := "still rewind job " + job.ID() + " to entry 3"
+		advice := "`fanfold job retry " + job.ID() + " --from 3`"
 		if e, _ := c.Explain(w.ctx, job.ID()); !strings.Contains(e.GetReasons()[0].Text, advice) {
 			w.Errorf("the explanation is %v", e)
 		}
@@ -45,12 +45,12 @@ func TestRetryFrom_AndFork_RunAReportedFailureAgain(t *testing.T) {
 				w.Errorf("from %s: %v", entry, err)
 			}
 		}
-		fork, err := c.Fork(w.ctx, job.ID(), "ship")
+		w.must(c.RetryFrom(w.ctx, job.ID(), "f:3", sameKeys))
+		wantResult(w, job, 300_000)
+		fork, err := c.Fork(w.ctx, job.ID(), "ship", sdk.WithAnswers(anyway))
 		w.must(err)
 		wantResult(w, f.Attach(c, fork), 300_000)
-		w.must(c.RetryFrom(w.ctx, job.ID(), "f:3"))
-		wantResult(w, job, 300_000)
-		if w.wantEffects("charge:1 ship alert alert ship ship"); w.keys[1] == w.keys[4] || w.keys[1] != w.keys[5] {
+		if w.wantEffects("charge:1 ship alert alert ship ship"); w.keys[1] != w.keys[4] || w.keys[1] == w.keys[5] {
 			w.Errorf("the keys are %q", w.keys)
 		}
 	})
@@ -69,14 +69,14 @@ func TestFork_TakesOverNothingThatWasCompensated(t *testing.T) {
 		w.serve(f, refund)
 		c, job := w.Client(), submit(w, f, 0)
 		wantFailure(w, job)
-		if _, err := c.Fork(w.ctx, job.ID(), "ship"); !errors.Is(err, sdk.ErrConflict) {
+		if _, err := c.Fork(w.ctx, job.ID(), "ship", sdk.WithAnswers(anyway)); !errors.Is(err, sdk.ErrConflict) {
 			w.Errorf("a fork after the refunded charge: %v", err)
 		}
-		fork, err := c.Fork(w.ctx, job.ID(), "charge")
+		w.must(c.RetryFrom(w.ctx, job.ID(), "ship", anyway))
+		wantFailure(w, job)
+		fork, err := c.Fork(w.ctx, job.ID(), "charge", sdk.WithAnswers(anyway))
 		w.must(err)
 		wantFailure(w, f.Attach(c, fork))
-		w.must(c.RetryFrom(w.ctx, job.ID(), "ship"))
-		wantFailure(w, job)
 		w.wantEffects("load" + strings.Repeat(" charge ship refund:", 3))
 	})
 }

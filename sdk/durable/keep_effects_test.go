@@ -62,7 +62,7 @@ func TestKeepEffects_CoversChildrenAndARetryResumes(t *testing.T) {
 			}
 		}
 
-		w.must(w.Client().Retry(w.ctx, job.ID()))
+		w.must(w.Client().Retry(w.ctx, job.ID(), anyway))
 		time.Sleep(time.Minute)
 		w.must(w.Client().Cancel(w.ctx, job.ID(), ""))
 		w.wantRefusal(w.Client().CancelWithoutCompensation(w.ctx, job.ID(), ""), "has begun")
@@ -84,7 +84,7 @@ func TestKeepEffects_ARetryThatFailsCompensatesThem(t *testing.T) {
 		w.must(w.Client().CancelWithoutCompensation(w.ctx, job.ID(), ""))
 		time.Sleep(time.Minute)
 		w.must(front.Stop()) // so that the retry does not get as far as the call
-		w.must(w.Client().Retry(w.ctx, job.ID()))
+		w.must(w.Client().Retry(w.ctx, job.ID(), anyway))
 		w.must(w.Client().Cancel(w.ctx, job.ID(), ""))
 		w.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"front": 1}}, caller, order)
 		wantFailure(w, job)

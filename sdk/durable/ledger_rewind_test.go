@@ -4,8 +4,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 // repair is a job that a bad release has brought to a stop, and that is rewound after a rollback.
@@ -137,10 +142,30 @@ func (f *ledgerFleet) checkStopped(p repair) {
 	}
 }
 
+// answers keeps the keys of the steps, and gives the calls new jobs.
+func (f *ledgerFleet) answers(p repair) (a sdk.Answers) {
+	q := &apiv1.PreviewRerunRequest{Id: p.function, RetryFrom: fmt.Sprint(p.entry())}
+	for {
+		q.Answers = &apiv1.Answers{SameKey: a.SameKey, Repeat: a.Repeat}
+		plan := ask(f.world, apiv1connect.FanfoldClient.PreviewRerun, q)
+		if len(plan.Questions) == 0 {
+			return a
+		}
+		for _, question := range plan.Questions {
+			isRewound := strings.HasPrefix(question.Key, p.function) || strings.HasPrefix(question.Key, p.ID())
+			if isRewound && slices.Contains(question.Answers, "same_key") {
+				a.SameKey = append(a.SameKey, question.Step)
+			} else {
+				a.Repeat = append(a.Repeat, question.Step)
+			}
+		}
+	}
+}
+
 func (f *ledgerFleet) rewind(p repair) {
 	if len(p.bad.operations) == 0 { // it has failed at once, so there is no entry to name
 		f.must(p.Retry(f.ctx))
-	} else if err := f.Client().RetryFrom(f.ctx, p.function, fmt.Sprint(p.entry())); err != nil {
+	} else if err := f.Client().RetryFrom(f.ctx, p.function, fmt.Sprint(p.entry()), f.answers(p)); err != nil {
 		f.fault(p.ledgerJob, "the rewind is rejected: entry %d: %v", p.entry(), err)
 	}
 	if p.faulty || p.function != p.ID() {

@@ -71,7 +71,7 @@ func TestKeys_DependOnlyOnTheTopLevelJobAndThePath(t *testing.T) {
 			for range 1 + i {
 				wantFailure(w, job)
 				time.Sleep(5 * time.Second)
-				w.must(w.Client().Retry(w.ctx, job.ID()))
+				w.must(w.Client().Retry(w.ctx, job.ID(), anyway))
 			}
 			wantFailure(w, job)
 			time.Sleep(5 * time.Second)

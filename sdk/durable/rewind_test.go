@@ -187,12 +187,12 @@ func TestRewind_CalledFunctionResumesItsFamily(t *testing.T) {
 		job := submit(w, top, false)
 		wantFailure(w, job)
 		called := childOf(job.ID(), 0)
-		advice := "still rewind job " + called + " to entry 2"
+		advice := "`fanfold job retry " + called + " --from 2`"
 		if e, _ := w.Client().Explain(w.ctx, job.ID()); !strings.Contains(e.String(), advice) {
 			w.Errorf("the explanation is %v", e)
 		}
 		up.Store(true)
-		w.must(w.Client().RetryFrom(w.ctx, called, "ship"))
+		w.must(w.Client().RetryFrom(w.ctx, called, "ship", anyway))
 		wantResult(w, job, 5)
 		w.wantEffects("reserve charge alert page ship")
 

@@ -161,7 +161,7 @@ func TestUncertain_FailedTaskIsCompensatedOrListed(t *testing.T) {
 		}
 		h.wantLeft(job.ID(), uncertain...)
 
-		h.must(h.Client().Retry(h.ctx, job.ID())) // under new keys, so the old ones must stay listed
+		h.must(h.Client().Retry(h.ctx, job.ID(), anyway)) // under new keys, so the old ones must stay listed
 		wantFailure(h.world, job)
 		h.wantLeft(job.ID(), slices.Sorted(slices.Values(slices.Repeat(uncertain, 2)))...)
 	})

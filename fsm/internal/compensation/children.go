@@ -220,8 +220,11 @@ func compensateChild(t *txn.Tx, by *job.Job, id record.JobID) {
 		manage.CancelJob(t, &fsmpb.CancelJob{Job: id[:], Reason: reason})
 	}
 	if u := revert(t, child); u.State == job.CompensationStuck && by.Round > 0 && !u.By.IsZero() {
-		// If this is rejected, collect counts the child as stuck.
-		manage.RetryJob(t, &fsmpb.RetryJob{Job: u.By[:]})
+		retry := &fsmpb.RetryJob{Job: u.By[:]}
+		if t.Since(meta.VersionAnswers) && manage.RepeatsAll(job.ReadAnswers(t, by.ID)) {
+			retry.Answers = &fsmpb.Answers{Repeat: []string{"*"}} // the other answers name steps of the parent
+		}
+		manage.RetryJob(t, retry) // if this is rejected, collect counts the child as stuck
 	}
 }
 

@@ -209,7 +209,7 @@ func TestRetryInput_RemembersAnEffectUnderAnEarlierKey(t *testing.T) {
 	}))
 	s.do("-hold(hold1)", fsmtest.Cancel(jobA))
 	s.dies = nameSet("hold")
-	s.do("hold'(0)", retry)
+	s.do("hold'(0)", fsmtest.RetryAnswering(jobA, &fsmpb.Answers{Repeat: []string{"pay"}}))
 	s.rejectsInput("2", "under another idempotency key")
 }
 

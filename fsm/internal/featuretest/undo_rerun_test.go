@@ -104,7 +104,7 @@ func TestRetry_ADeadFoldAfterACompensatedStepRunsAgain(t *testing.T) {
 		b.Output(b.Fold("sum", plainStep(in, "lock")))
 	}))
 	s.dies = nil
-	s.do("lock'(0) sum'([1,2])", retry)
+	s.do("lock'(0) sum([1,2])", retry)
 	s.is(jobA, "SUCCESS sum1")
 }
 

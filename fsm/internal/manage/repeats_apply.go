@@ -76,7 +76,7 @@ func (r *Repeats) mayCarry(t *txn.Tx, j *job.Job) *refusal.Refusal {
 // Store records what the job and its children need later. r may be nil.
 func (r *Repeats) Store(t *txn.Tx, j *job.Job) {
 	g := j.Plan.Graph
-	if r == nil || !(g.Parental() || len(g.FunctionSteps()) > 0) {
+	if r == nil || !(g.Parental() || g.Internal() || len(g.FunctionSteps()) > 0) {
 		return
 	}
 	if a := r.answers; len(a.NoEffect)+len(a.SameKey)+len(a.Repeat) > 0 {

@@ -24,13 +24,13 @@ func AdmitChange(
 		i := uint32(n)
 		s := j.Plan.Steps[i].Step
 		readsIt := s.Name == step || (step == "" && readsJobInput(a, j, i))
-		if !readsIt || j.Steps[i].State.Ended() {
+		if !readsIt {
 			continue
 		}
 		if r := mayChange(i); r != nil {
 			return nil, r
 		}
-		if s.Child() && h.Began { // its child has a copy of the old one
+		if j.Steps[i].State.Ended() || (s.Child() && h.Began) { // a child has a copy of the old one
 			continue
 		}
 		isRead = true

@@ -158,9 +158,7 @@ func (f *functionWalk) removedStep(n uint64, e *job.Entry, effects []Effect, may
 	generation, isKnown := f.generationOf(n, e)
 	isReplaced := isHeldFor(f.h, n, "the code has call ") || isHeldFor(f.h, n, "but the code has step ")
 	staysUnderKey := f.action == dag.RerunResume && isKnown && !isReplaced
-	isPaired := n > 1 && f.entries[n-1].Kind == job.EntryCompensation
-	hasReceipt := (&job.Entry{Kind: job.EntryStep, Name: e.Name}).MayBeMessage() && !isPaired // so it is sent once
-	if staysUnderKey && (hasReceipt || (!e.Succeeded() && !(f.isRewound && mayDiffer))) {
+	if staysUnderKey && !e.Succeeded() && !(f.isRewound && mayDiffer) {
 		effects = nil
 	}
 	for n := range effects {

@@ -48,11 +48,11 @@ var Table = []Row{
 	{NotModeled: noExistingJob, Golden: &fsmpb.HashState{}},
 	{NotModeled: dispatchOnly, Golden: &fsmpb.DrainSession{Session: 9}},
 	{Golden: &fsmpb.InitCluster{Id: id}},
-	{Golden: &fsmpb.StartRedrive{Id: id, Namespace: "ns", Jobs: 3, PeriodMs: 1000,
+	{NotModeled: wholeJobs, Golden: &fsmpb.StartRedrive{Id: id, Namespace: "ns", Jobs: 3, PeriodMs: 1000,
 		Discard: true, Reason: "r", Filter: &fsmpb.DeadFilter{
 			Workflow: "w", Queue: "q", ErrorType: "e", Fingerprint: 4, SinceMs: 5, UntilMs: 6,
 		}}},
-	{Golden: &fsmpb.StopRedrive{Id: id, Namespace: "ns"}},
+	{NotModeled: wholeJobs, Golden: &fsmpb.StopRedrive{Id: id, Namespace: "ns"}},
 	{Target: FailedJob, Golden: &fsmpb.DiscardJob{Job: id, Reason: "r"}},
 	{Golden: &fsmpb.TimeOutTask{Session: 9, Fence: fence, Task: task}},
 	{NotModeled: dispatchOnly, Golden: &fsmpb.SetQueue{

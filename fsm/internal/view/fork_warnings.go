@@ -65,7 +65,7 @@ func (v View) checkFork(f *Fork, id record.JobID, p *forkPlan, input []byte, cut
 	if warning := v.originalWarning(j); warning != "" && j.State != record.JobSuccess {
 		f.Warnings = append(f.Warnings, warning)
 	}
-	if j.State != record.JobSuccess { // a job that has succeeded is forked in order to do its work again
+	if manage.NeedsResuming(v.Disk, j) || !j.State.Ended() { // any other is forked in order to do its work again
 		f.effects = manage.EffectsOfForks(family, j)
 	}
 	for i, h := range p.history {
@@ -118,14 +118,14 @@ func (v View) AdmitFork(f *Fork, given *fsmpb.Answers, force bool) (q manage.Que
 	switch parent := manage.Above(family, j); {
 	case f.unread != nil:
 		return q, f.unread
-	case force || !hasFailed:
-	case f.noRepair != nil:
+	case force:
+	case hasFailed && f.noRepair != nil:
 		return q, f.noRepair
-	case isTaken:
+	case hasFailed && isTaken:
 		return q, manage.MayReplaceJob(family, j)
-	case parent != nil:
-		return q, refusal.New(refusal.CodeConflict, "job %s is part of job %s, which would not get the fork's result "+
-			"and could never be retried: retry that job instead, or fork with --force", j.ID, parent.ID)
+	case parent != nil && (hasFailed || manage.TopLevel(family, j).State != record.JobSuccess):
+		return q, refusal.New(refusal.CodeConflict, "job %s is part of job %s, which would not get the fork's "+
+			"result: retry that job instead, or fork with --force", j.ID, parent.ID)
 	}
 	q.TooLarge = f.tooLarge && !manage.RepeatsAll(given)
 	q.Ask(f.effects, given)

@@ -140,7 +140,9 @@ func (w *world) apply(c *Command) {
 		}
 	case "change":
 		untouched := !slices.ContainsFunc(j.steps, func(s *step) bool { return s.state != blocked || s.tasks != nil })
-		isRead := slices.ContainsFunc(j.steps, func(s *step) bool { return s.Reads(dag.OpInput) })
+		isRead := slices.ContainsFunc(j.steps, func(s *step) bool {
+			return s.ownInput == nil && slices.ContainsFunc(s.reads(), readsJobInput)
+		})
 		if accepted(untouched && isRead && !j.ended() && c.Step == "" && j.compensates == nil, !j.ended()) {
 			w.changeInput(j, s, c.Value)
 		}

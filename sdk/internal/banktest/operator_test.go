@@ -19,10 +19,8 @@ var (
 	redriveCommand = regexp.MustCompile(`^fanfold dead (?:retry|groups)(?: --workflow (\S+))?( --top-level)?$`)
 )
 
-// harmlessRewind matches the advice against a rewind that only removes steps without an effect. The
-// operator knows those steps, and rewinds anyway.
-var harmlessRewind = regexp.MustCompile(`not advised: it removes steps [^:]*: ` +
-	`(?:step (?:alert|pack) \([^)]*\)(?:, )?)+\. .*still rewind job (\w{26}) to entry (\d+)`)
+// harmlessStep matches the steps that the operator knows to have no effect.
+var harmlessStep = regexp.MustCompile(`(^|/)(alert|pack)(#\d+)?(@\d+)?$`)
 
 // makeRounds follows the advice for all problems and all unfinished jobs.
 func (s *shop) makeRounds() {
@@ -50,7 +48,6 @@ func (s *shop) follow(advice string) bool {
 		s.t.Logf("the operator runs %s: %v", m[0], err)
 		return true
 	}
-	advice = harmlessRewind.ReplaceAllString(advice, "`fanfold job retry $1 --from $2`")
 	m := retryCommand.FindStringSubmatch(advice)
 	if m == nil || m[3] != "" {
 		return false
@@ -60,13 +57,20 @@ func (s *shop) follow(advice string) bool {
 	if m[2] != "" && err == nil {
 		s.rewinds.Add(1)
 	}
-	return true
+	return err == nil
 }
 
 // retry retries a job, from a journal entry unless that is "", and returns the cluster's note.
 func (s *shop) retry(id, entry string) (note string, err error) {
 	err = s.client.Call(s.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.RetryJob(ctx, &apiv1.RetryJobRequest{Id: id, From: entry})
+		answers := new(apiv1.Answers)
+		plan, _ := api.PreviewRerun(ctx, &apiv1.PreviewRerunRequest{Id: id, RetryFrom: entry})
+		for _, question := range plan.GetQuestions() {
+			if harmlessStep.MatchString(question.Step) {
+				answers.Repeat = append(answers.Repeat, question.Step)
+			}
+		}
+		res, err := api.RetryJob(ctx, &apiv1.RetryJobRequest{Id: id, From: entry, Answers: answers})
 		if err == nil {
 			note = res.Note
 		}
