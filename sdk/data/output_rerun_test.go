@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -141,7 +142,7 @@ func TestWrittenRows_IsRetriedAfterAForkOfAnotherDay(t *testing.T) {
 					wantError(s.T, s.outcome(job), "an outage")
 					failed = append(failed, job)
 				}
-				fork, err := s.client.Fork(s.Context(), failed[1].ID(), step)
+				fork, err := s.client.Fork(s.Context(), failed[1].ID(), step, repeatAll)
 				s.must(err)
 				s.must(s.outcome(salesByDay.Attach(s.client, fork)))
 				s.must(s.retried(first))
@@ -187,7 +188,7 @@ func TestExport_ForkFromWithinATurnTakesItsOwn(t *testing.T) {
 		var logged func() string
 		s.client, logged = loggingClient(s.T, s.cluster)
 		fork := func(job exportJob, step string) exportJob {
-			id, err := s.client.Fork(s.Context(), job.ID(), step)
+			id, err := s.client.Fork(s.Context(), job.ID(), step, repeatAll)
 			s.must(err)
 			return flatSales.Attach(s.client, id)
 		}
@@ -235,3 +236,5 @@ func TestExport_BesideAFailedOneInAnotherLayout(t *testing.T) {
 		}
 	}, flatSales, salesByDay, replacedSales)
 }
+
+var repeatAll = sdk.WithAnswers(sdk.Answers{Repeat: []string{"*"}})

@@ -197,7 +197,7 @@ func TestSweep_AJobHoldsWhatItHasFromAnother(t *testing.T) {
 		},
 		"a task of a fork gets it": func(s site) string {
 			first, _ := finished(s, both, data.List("a"))
-			job, err := s.client.Fork(s.Context(), first, "get")
+			job, err := s.client.Fork(s.Context(), first, "get", repeatAll)
 			s.must(err)
 			_, err = both.Attach(s.client, job).Await(s.Context())
 			s.must(err)

@@ -46,7 +46,7 @@ func (c *Counterexample) Error() string {
 //   - fail: the step fails permanently without running.
 //   - cancel: the job is canceled after the handler has run, before it reports.
 //   - cancel-before: the job is canceled after the step is dispatched, before the handler runs.
-//   - redrive: like fail, and then the failed job is retried.
+//   - redrive: like fail, and then the failed job is retried, unless that needs [sdk.Answers].
 //   - stall: the attempt loses its lease before its handler or step runs, and runs once the job has
 //     finished without it. Its context is still live, unless the task must not overlap, as in a
 //     saga. A further run then also cancels the job.

@@ -256,7 +256,7 @@ func (x *chaos) submitAndCancel(n int, after time.Duration) (got, want int, err 
 		}
 		return got, want, err
 	}
-	if err := x.forSure(job.Retry); err != nil {
+	if err := x.forSure(func(ctx context.Context) error { return job.Retry(ctx) }); err != nil {
 		return 0, want, err
 	}
 	got, err = job.Await(x.t.Context())

@@ -138,7 +138,7 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 		for r.err != nil && s.plan.takeRedrive() {
 			h.settle(ctx)
 			if err := job.Retry(ctx); err != nil {
-				break // for example, its compensation has failed; the check sees the job's error
+				break // it needs an answer, or its compensation has failed; the check sees the job's error
 			}
 			r.out, r.err = job.Await(ctx)
 		}

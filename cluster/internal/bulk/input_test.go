@@ -108,7 +108,7 @@ func TestWhereInput_FindsAForkThatReusesResults(t *testing.T) {
 		s.StartWorker(sdk.WorkerConfig{}, flow)
 		job := must(flow.Submit(t.Context(), s.Client(), order{Email: "ann@example.com"}))
 		must(job.Await(t.Context()))
-		fork := must(s.Client().Fork(t.Context(), job.ID(), "ship"))
+		fork := must(s.Client().Fork(t.Context(), job.ID(), "ship", sdk.WithAnswers(sdk.Answers{Repeat: []string{"*"}})))
 		if found := s.list(&filter{WhereInput: annsEmail}); !found[fork] || !found[job.ID()] {
 			t.Errorf("found %v, want %s and its fork %s", found, job.ID(), fork)
 		}

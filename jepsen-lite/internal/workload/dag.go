@@ -74,7 +74,8 @@ func runGraph(ctx context.Context, l *Load, client, key string, r *rand.Rand) {
 	if err != nil || !strings.HasPrefix(end, string(sdk.Failure)) || r.IntN(3) > 0 {
 		return
 	}
-	if _, err := l.Do(client, "retry", job.ID(), "", func() (string, error) { return "", job.Retry(call) }); err == nil {
+	retry := func() (string, error) { return "", job.Retry(call, repeatAll) }
+	if _, err := l.Do(client, "retry", job.ID(), "", retry); err == nil {
 		_, _ = awaitGraph(call, l, client, job)
 	}
 }

@@ -79,9 +79,14 @@ func placeOrder(ctx context.Context, l *Load, r *rand.Rand, client, key string) 
 		if err != nil || state == string(sdk.Success) || run == maxOrderRuns {
 			return
 		}
-		_, err = do("retry", id, func(ctx context.Context) (string, error) { return "", l.Client.Retry(ctx, id) })
+		_, err = do("retry", id, func(ctx context.Context) (string, error) {
+			return "", l.Client.Retry(ctx, id, repeatAll)
+		})
 	}
 }
+
+// repeatAll answers a retry in the workloads, whose tasks without a compensation have no effect.
+var repeatAll = sdk.Answers{Repeat: []string{"*"}}
 
 // awaitOrder returns the state of an order once it has succeeded or its compensation has finished.
 func awaitOrder(ctx context.Context, l *Load, id string) (string, error) {

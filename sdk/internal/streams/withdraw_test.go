@@ -78,7 +78,7 @@ func TestRewind_WithdrawsRemovedStepsAndCalls(t *testing.T) {
 				r.want("a1b21", sdk.Failure)
 			}
 			fixed.Store(true)
-			w.must(w.Client().RetryFrom(w.ctx, r.job, "b"))
+			w.must(w.Client().RetryFrom(w.ctx, r.job, "b", sdk.Answers{SameKey: []string{"*"}}))
 			r.want("a1z", sdk.Success)
 		})
 	}

@@ -173,7 +173,7 @@ func (s *session) reduceAgain(ctx context.Context, earlier checkpoint) (bool, er
 	_, err = s.client.Fork(ctx, earlier.Job, "reduce", func(_ *sdk.Client, request *apiv1.ForkJobRequest) error {
 		request.NewId = s.checkpoint.Job
 		return nil
-	})
+	}, sdk.WithAnswers(sdk.Answers{Repeat: []string{"*"}})) // the user has changed the reducer in order to run it again
 	return true, err
 }
 
