@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/diskwatchdog"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/dag/wording"
 )
 
 // Exit codes of a node that had to stop. They are a stable interface: a supervisor may act on them,

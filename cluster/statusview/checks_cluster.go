@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/engine"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )

@@ -1,5 +1,3 @@
-package wording, it also serves messages that the state machine stores.
-// So its results must not change.
 package wording
 
 import (

@@ -100,7 +100,8 @@ func TestAdvice_SaysWhenARetryWouldRejectTheSameResult(t *testing.T) {
 		bulk := ask(w, apiv1connect.FanfoldClient.PreviewBulk, &apiv1.PreviewBulkRequest{
 			Operation: &apiv1.BulkOperation{Action: "RETRY", All: true},
 		})
-		w.wantMention("the bulk dry run", bulk.LastWarning, "repeats, under new idempotency keys, step mail", job.ID())
+		w.wantMention("the bulk dry run", bulk.LastWarning, "fails there again", job.ID())
+		w.wantMention("its rejections", bulk.Rejections, "step mail")
 
 		fork := ask(w, apiv1connect.FanfoldClient.ForkJob, &apiv1.ForkJobRequest{Id: job.ID(), From: "hold"})
 		time.Sleep(time.Second)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/dag/wording"
 )
 
 // waitFailed replaces the advice in the error of a wait for something that the command has already
