@@ -53,9 +53,11 @@ func freeSpace(s *apiv1.ClusterStatusResponse) string {
 	case "":
 		return "delete jobs; see docs/alerts.md#fanfoldjobsrejected"
 	case "replies":
-		return "delete replies " + what + wording.CommandOn("default", d.GetNamespace(), "namespace", "purge-replies") + "`"
+		return "delete replies " + what +
+			wording.CommandOn("default", d.GetNamespace(), "namespace", "purge-replies") + "`"
 	case "unfinished": // queue purge only cancels
-		return "give up the backlog " + what + keepOne("canceled") + " and `" + wording.CommandOn(d.GetNamespace(), d.GetQueue(), "queue", "purge") + "`"
+		return "give up the backlog " + what + keepOne("canceled") + " and `" +
+			wording.CommandOn(d.GetNamespace(), d.GetQueue(), "queue", "purge") + "`"
 	}
 	return "delete the jobs that ended as " + d.GetKind() + " " + what + keepOne(d.GetKind()) +
 		"; that keeps stuck compensations and uncollected detached children, which `" +

@@ -101,7 +101,7 @@ func (s *server) DiscardJob(ctx context.Context, req *apiv1.DiscardJobRequest) (
 			if err != nil {
 				return nil, err
 			}
-			if err := s.requireForce(q.GetForce(), fsmpb.Bulk_DELETE, id); err != nil {
+			if err := s.requireForce(q, fsmpb.Bulk_DELETE, id); err != nil {
 				return nil, err
 			}
 			c := &fsmpb.DiscardJob{Job: id[:], Reason: q.GetReason()}

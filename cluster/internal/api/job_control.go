@@ -32,7 +32,7 @@ func (s *server) CancelJob(ctx context.Context, req *apiv1.CancelJobRequest) (*a
 					return nil, err
 				}
 			}
-			if err := s.requireForce(q.GetForce(), fsmpb.Bulk_CANCEL, id); err != nil {
+			if err := s.requireForce(q, fsmpb.Bulk_CANCEL, id); err != nil {
 				return nil, err
 			}
 			c := &fsmpb.CancelJob{Job: id[:], Reason: q.GetReason(), NoCompensation: q.GetNoCompensation()}
@@ -42,13 +42,14 @@ func (s *server) CancelJob(ctx context.Context, req *apiv1.CancelJobRequest) (*a
 }
 
 // requireForce rejects a cancellation or deletion that reaches beyond its job, unless it is forced.
-func (s *server) requireForce(isForced bool, action fsmpb.Bulk_Action, id fsm.JobID) error {
-	if isForced {
+func (s *server) requireForce(q interface{ GetForce() bool }, action fsmpb.Bulk_Action, id fsm.JobID) error {
+	if q.GetForce() {
 		return nil
 	}
 	v := s.host.Machine().View()
 	defer v.Close()
-	return bulk.RefuseJob(v, action, id)
+	cancel, _ := q.(*apiv1.CancelJobRequest)
+	return bulk.RefuseJob(v, action, id, cancel.GetNoCompensation())
 }
 
 var _ = declare("RetryJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: singleJob})
@@ -110,7 +111,7 @@ func (s *server) PurgeJob(ctx context.Context, req *apiv1.PurgeJobRequest) (*api
 			if err != nil {
 				return nil, err
 			}
-			if err := s.requireForce(q.GetForce(), fsmpb.Bulk_DELETE, id); err != nil {
+			if err := s.requireForce(q, fsmpb.Bulk_DELETE, id); err != nil {
 				return nil, err
 			}
 			c := &fsmpb.PurgeJob{Job: id[:]}

@@ -13,12 +13,17 @@ import (
 // could not: it does not know the selection, and a family may be larger than its budget.
 
 // RefuseJob returns why the cancellation or deletion of one job needs force, or nil. It leaves a job
-// that cannot be read to the action, which must work for a damaged one.
-func RefuseJob(v *fsm.View, action fsmpb.Bulk_Action, id fsm.JobID) error {
+// that cannot be read to the action, which must work for a damaged one. It does the same if
+// keepsEffects is set for an attached job, because no force would help there.
+func RefuseJob(v *fsm.View, action fsmpb.Bulk_Action, id fsm.JobID, keepsEffects bool) error {
 	s := &Selection{Action: action, named: map[fsm.JobID]bool{id: true}, bystanders: map[fsm.JobID]fsm.JobID{}}
 	var why string
 	_, _ = v.Summarizer().Test(id, func(c fsm.Candidate) bool {
 		isMeant := c.State().Ended() == (action == fsmpb.Bulk_DELETE)
+		if keepsEffects {
+			_, isAttached := c.Above()
+			isMeant = isMeant && !isAttached
+		}
 		if isMeant {
 			why = s.needsForce(c)
 		}

@@ -220,7 +220,8 @@ func (d *dashboard) applyBulk(ctx context.Context, form url.Values) (string, err
 	if err := checkConfirmed(p, form); err != nil {
 		return "", err
 	}
-	op.Force = p.NeedsForce()                                      // otherwise, nobody has accepted what may come up while it runs
+	// If the preview has nothing of the kind, nobody has accepted what may come up while it runs.
+	op.Force = p.NeedsForce()
 	expected, _ := strconv.ParseUint(form.Get("expected"), 10, 64) // absent if the count was partial
 	_, err = call(ctx, d.api.StartBulk, &apiv1.StartBulkRequest{
 		Id: form.Get("name"), Namespace: f.Namespace, Operation: op, Jobs: uint32(rate), PeriodMs: 1000,

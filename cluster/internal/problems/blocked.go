@@ -162,7 +162,8 @@ func (f *Facts) failedCompensations() (all []found) {
 			p.Command = f.command("explain", p.Job)
 		}
 		if missing {
-			p.Advice, p.Command = "Undo the effects by hand, and then purge the job with --force.", f.command("job", "show", p.Job)
+			p.Advice = "Undo the effects by hand, and then purge the job with --force."
+			p.Command = f.command("job", "show", p.Job)
 		}
 		all = append(all, found{p, d.Workflow})
 	}

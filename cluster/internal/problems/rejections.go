@@ -55,7 +55,8 @@ func (f *Facts) keptEvidence() string {
 		return ""
 	}
 	return fmt.Sprintf(" Retention keeps the jobs of %s, which %s measures.",
-		humanize.Plural(uint64(n), "stuck compensation"), wording.CommandOn("default", f.Namespace, "namespace", "storage"))
+		humanize.Plural(uint64(n), "stuck compensation"),
+		wording.CommandOn("default", f.Namespace, "namespace", "storage"))
 }
 
 // fullQuota returns a problem if a quota is reached. raised has all of its limits, as in

@@ -247,9 +247,9 @@ class Client:
         call waits until the operation has reached all jobs. If it has skipped any, as for a
         missing answer, it raises Conflict.
         """
-        for name, value in match.items():
+        for field, value in match.items():
             if not value:  # an unset variable would select more jobs
-                raise Invalid(f"{name} is empty: give a value, or leave it out")
+                raise Invalid(f"{field} is empty: give a value, or leave it out")
         operation = {"action": action.upper().replace("-", "_"), "filter": match, "all": all}
         operation |= answered(no_effect=no_effect, same_key=same_key, repeat=repeat) | forced(force)
         if top_level:

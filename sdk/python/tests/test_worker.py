@@ -189,9 +189,9 @@ class WorkerTest(unittest.TestCase):
         old = self.client.submit(flow, 1)
         self.client.change_input(old.id, 3)
         self.assertEqual(12, old.result(20))
-        self.assertEqual(12, self.client.fork(old.id, "then").result(20))
-        self.assertEqual(10, self.client.fork(old.id, "then", results={"py.double": 5}).result(20))
-        self.assertEqual(4, self.client.fork(old.id, input=1).result(20))
+        self.assertEqual(12, self.client.fork(old.id, "then", repeat="*").result(20))
+        self.assertEqual(10, self.client.fork(old.id, "then", results={"py.double": 5}, repeat="*").result(20))
+        self.assertEqual(4, self.client.fork(old.id, input=1, repeat="*").result(20))
 
     def test_values_arrive_as_they_are(self):
         for value in (None, "", "\x00<é>\U0001f600", 2**70, [], {"a": [1.5, False]}, "x" * (3 << 20)):

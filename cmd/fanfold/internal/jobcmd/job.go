@@ -57,7 +57,8 @@ func notAnID(namespace, text, why string) error {
 	if len(text) <= maxKeyShown && text == wording.Quote(text) {
 		search = text
 	}
-	hint := "to find a job by its key or input, run `" + wording.Command(namespace, "job", "list", "--text", search) + "`"
+	list := wording.Command(namespace, "job", "list", "--text", search)
+	hint := "to find a job by its key or input, run `" + list + "`"
 	return exit.With(exit.Usage, hint, fmt.Errorf("invalid job ID %.64q: %s", text, why))
 }
 
