@@ -29,7 +29,8 @@ func ExampleClient_Fork() {
 	if _, err := job.Await(ctx); err != nil {
 		log.Fatal(err)
 	}
-	id, err := client.Fork(ctx, job.ID(), "fork.render")
+	again := sdk.WithAnswers(sdk.Answers{Repeat: []string{"fork.render"}})
+	id, err := client.Fork(ctx, job.ID(), "fork.render", again)
 	if err != nil {
 		log.Fatal(err)
 	}

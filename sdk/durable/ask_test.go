@@ -215,14 +215,14 @@ func TestAsk_ARewindOrForkThatRepeatsTheWaitAsksAgain(t *testing.T) {
 			o.must(job.Retry(o.ctx)) // keeps the wait
 			wantFailure(o.world, job, "ann:true")
 
-			fork, err := o.Client().Fork(o.ctx, job.ID(), from, sdk.WithAnswers(anyway))
-			o.must(err)
-			o.answer(o.read("pay"), "No")
-			wantFailure(o.world, f.Attach(o.Client(), fork), "ann:false")
-
 			o.must(o.Client().RetryFrom(o.ctx, job.ID(), from, sameKeys))
 			o.answer(o.read("pay"), "No")
 			wantFailure(o.world, job, "ann:false")
+
+			fork, err := o.Client().Fork(o.ctx, job.ID(), from, sdk.WithAnswers(anyway))
+			o.must(err)
+			o.answer(o.read("pay"), "Yes")
+			wantFailure(o.world, f.Attach(o.Client(), fork), "ann:true")
 		}
 	})
 }

@@ -35,7 +35,7 @@ func TestExport_LeavesNoDirectoryBehind(t *testing.T) {
 			}
 			Upload = upload
 			if want != nil {
-				if err := job.Retry(t.Context()); err != nil {
+				if err := job.Retry(t.Context(), sdk.Answers{Repeat: []string{"*"}}); err != nil {
 					t.Fatal(err)
 				}
 			}

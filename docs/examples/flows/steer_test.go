@@ -143,6 +143,7 @@ func TestRelease_ItsJobsWaitForItsWorkers(t *testing.T) {
 }
 
 func TestFork_GoesOnFromAStep(t *testing.T) {
+	repeat := sdk.WithAnswers(sdk.Answers{Repeat: []string{"*"}})
 	synctest.Test(t, func(t *testing.T) {
 		cluster := sdktest.NewCluster(t, 1)
 		client := cluster.Client()
@@ -170,7 +171,7 @@ func TestFork_GoesOnFromAStep(t *testing.T) {
 			{"repair.debit", []sdk.ForkOption{sdk.WithStepResult("repair.look", "a watch")}, `"a watch, debited"`},
 			{"", []sdk.ForkOption{sdk.WithInput("a chair")}, `"a chair, seen by v2, debited"`},
 		} {
-			id, err := client.Fork(t.Context(), job.ID(), c.from, c.opts...)
+			id, err := client.Fork(t.Context(), job.ID(), c.from, append(c.opts, repeat)...)
 			if err != nil {
 				t.Fatal(err)
 			}

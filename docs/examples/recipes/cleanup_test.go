@@ -70,7 +70,7 @@ func TestSandboxed_CleansUpAndARetryRepeatsNothing(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			note("|")
 			fixed.Store(true)
-			must(0, job.Retry(t.Context()))
+			must(0, job.Retry(t.Context(), sdk.Answers{Repeat: []string{"*"}}))
 			must(job.Await(t.Context()))
 			if got := strings.Join(effects, " "); got != want {
 				t.Errorf("%s: the effects are %q, want %q", fault, got, want)

@@ -1,7 +1,10 @@
 package journal
 
 import (
+	"slices"
+
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
@@ -26,6 +29,7 @@ func (f function) awaitsRepair(n uint64, child *job.Job) bool {
 func CompensationEnded(t *txn.Tx, by *job.Job) {
 	if saga := endedSaga(t, by); saga != nil && !job.AwaitsCompensation(t, saga.ID) {
 		settle(t, saga, false)
+		wakeRewound(t, saga)
 	}
 }
 
@@ -38,6 +42,21 @@ func JobPurged(t *txn.Tx, j *job.Job) {
 	isChild := len(j.Opts.Parent) > 0
 	if isChild && t.Since(meta.VersionStepRules) && job.AwaitsCompensation(t, j.ID) && !job.Unsettled(t, j.ID) {
 		settle(t, j, false)
+		wakeRewound(t, j)
+	}
+}
+
+// wakeRewound ends the backoff of a function that has waited for the compensation of a removed call.
+func wakeRewound(t *txn.Tx, call *job.Job) {
+	at, _ := call.PlaceInParent()
+	j := t.Job(at.Job)
+	if j == nil {
+		return
+	}
+	f := function{t, j, j.Ref(at.Step)}
+	if slices.Contains(f.header().Discarded, call.ID) && f.task().State == record.TaskRetry {
+		t.ClearTimer(f.task().Due, record.TimerBackoff, f.ref)
+		lease.FireRetry(t, f.ref)
 	}
 }
 

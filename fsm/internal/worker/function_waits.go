@@ -4,12 +4,18 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
 // functionPollMS is how often a function that may not be granted yet tries again.
 const functionPollMS = 1000
+
+// stuckPollMS replaces that while it waits for an operator, which can take weeks. Package journal wakes it.
+const stuckPollMS = 10 * 60_000
+
+func isStuck(u *job.Compensation) bool { return u != nil && u.State == job.CompensationStuck }
 
 // waitForDiscarded returns how long a rewound function must wait for the compensation of its removed calls,
 // or 0.
@@ -20,6 +26,9 @@ func waitForDiscarded(t *txn.Tx, ref record.TaskRef, h *job.Journal) (waitMS int
 		id := h.Discarded[0]
 		if child := t.Job(id); child != nil && (!child.State.Ended() || job.AwaitsCompensation(t, id)) {
 			waitMS = functionPollMS
+			if t.Since(meta.VersionAnswers) && isStuck(job.ReadCompensation(t, id)) {
+				waitMS = stuckPollMS
+			}
 			break
 		}
 	}

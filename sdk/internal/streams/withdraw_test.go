@@ -78,7 +78,7 @@ func TestRewind_WithdrawsRemovedStepsAndCalls(t *testing.T) {
 				r.want("a1b21", sdk.Failure)
 			}
 			fixed.Store(true)
-			w.must(w.Client().RetryFrom(w.ctx, r.job, "b", sdk.Answers{SameKey: []string{"*"}}))
+			w.must(w.Client().RetryFrom(w.ctx, r.job, "b", repeatAll))
 			r.want("a1z", sdk.Success)
 		})
 	}
@@ -123,7 +123,7 @@ func TestRetry_WithdrawsWhatRunsAgainAfterACompensation(t *testing.T) {
 		r := w.reader(job.ID())
 		r.want("00000", sdk.Failure)
 		round.Add(1)
-		w.must(w.Client().Retry(w.ctx, r.job))
+		w.must(w.Client().Retry(w.ctx, r.job, repeatAll))
 		r.want("011", sdk.Success)
 	})
 }
@@ -143,7 +143,7 @@ func TestRetry_WithdrawsTheValuesOfAPurgedChild(t *testing.T) {
 		r := start(w, parent, []int{1})
 		r.want("", sdk.Failure)
 		w.must(w.Client().Purge(w.ctx, failed.Load().(string)))
-		w.must(w.Client().Retry(w.ctx, r.job))
+		w.must(w.Client().Retry(w.ctx, r.job, repeatAll))
 		r.want("a", sdk.Success)
 	})
 }
@@ -170,3 +170,5 @@ func TestContinueAsNew_WithdrawsNothing(t *testing.T) {
 		}), 0).want("f012f12f2", sdk.Success)
 	})
 }
+
+var repeatAll = sdk.Answers{Repeat: []string{"*"}}
