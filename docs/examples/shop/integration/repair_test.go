@@ -169,11 +169,12 @@ func TestRepair_AChangedInputDoesNotGetTheOldRecord(t *testing.T) {
 		}
 		return p, err
 	})
+	sameKey := sdk.Answers{SameKey: []string{"post"}}
 	stop := b.work(post)
 	job := submit(b, post, 5)
 	eventually(t, "the task has committed", func() bool { return b.records("true") == 1 })
 	stop()
-	check(b.client.ChangeInput(t.Context(), job.ID(), 7))
+	check(b.client.ChangeInput(t.Context(), job.ID(), 7, sameKey))
 	failing.Store(false)
 	b.work(post)
 	wantError(t, awaitFailure(b, job), nil, "with another input")
@@ -181,7 +182,7 @@ func TestRepair_AChangedInputDoesNotGetTheOldRecord(t *testing.T) {
 
 	check(b.client.PauseQueue(t.Context(), "default"))
 	check(job.Retry(t.Context()))
-	check(b.client.ChangeInput(t.Context(), job.ID(), 5))
+	check(b.client.ChangeInput(t.Context(), job.ID(), 5, sameKey))
 	check(b.client.ResumeQueue(t.Context(), "default"))
 	wantEqual(t, "the result with the old input", must(await(b, job)), posting{Cents: 5, Serial: 1})
 }
@@ -224,12 +225,13 @@ func TestRepair_ARewindRepeatsCallsButNoSteps(t *testing.T) {
 	job := submit(b, function, 0)
 	awaitFailure(b, job)
 	b.wantBalance(101)
-	check(b.client.RetryFrom(t.Context(), job.ID(), "read"))
+	answers := sdk.Answers{SameKey: []string{"read", "post"}, Repeat: []string{"called"}}
+	check(b.client.RetryFrom(t.Context(), job.ID(), "read", answers))
 	awaitFailure(b, job)
 	b.wantBalance(201)
 
 	cents.Store(2)
-	check(b.client.RetryFrom(t.Context(), job.ID(), "read"))
+	check(b.client.RetryFrom(t.Context(), job.ID(), "read", answers))
 	eventually(t, "the job is held", func() bool {
 		why := must(b.client.Explain(t.Context(), job.ID())).String()
 		return strings.Contains(why, "HELD") && strings.Contains(why, "with another input")
@@ -251,7 +253,8 @@ func TestRepair_ForksAndNewRunsCommitAgain(t *testing.T) {
 	b.work(post, countdown)
 	job := submit(b, post, 1)
 	must(await(b, job))
-	must(await(b, post.Attach(b.client, must(b.client.Fork(t.Context(), job.ID(), "")))))
+	again := sdk.WithAnswers(sdk.Answers{Repeat: []string{"post"}})
+	must(await(b, post.Attach(b.client, must(b.client.Fork(t.Context(), job.ID(), "", again)))))
 	b.wantBalance(2)
 	must(await(b, submit(b, countdown, 3)))
 	b.wantBalance(32)
