@@ -110,7 +110,7 @@ func TestIncidents_FailingSchedules(t *testing.T) {
 			s.run("fanfold schedule set backup --cron @daily" + failing)
 			id := strings.Fields(s.run("fanfold schedule trigger backup"))[0]
 			time.Sleep(time.Second)
-			s.run("fanfold job fork --replace " + id)
+			s.run("fanfold job fork --repeat * " + id)
 			s.alerts("SCHEDULE_FAILING") // the fork has failed too
 			s.resolve(s.listed("DEAD_JOBS"))
 			s.contains(s.run("fanfold schedule show backup"), "SUCCESS", "replaced by job")

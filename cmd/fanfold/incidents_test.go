@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -137,9 +136,9 @@ func TestIncidents_AreSevereUntilTheyAreResolved(t *testing.T) {
 			s.contains(s.run(s.alerts("WORKER_FAILING", "Worker bad").Command), "bad")
 			stop()
 			s.submit("mail", 20, behavior{})
-			dryRun := s.listed("DEAD_JOBS").Command
-			s.contains(s.run(dryRun), "at-most-once")
-			s.run(strings.TrimSuffix(dryRun, " --dry-run"))
+			retry := s.listed("DEAD_JOBS").Command
+			s.contains(s.run(retry+" --dry-run"), "at most once")
+			s.run(retry + " --no-effect mail")
 			s.allEnd()
 		},
 	})
