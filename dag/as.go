@@ -26,7 +26,8 @@ type As struct {
 	// Zero is the type's zero value, a scalar. It replaces a value that is missing or null.
 	Zero Raw `json:"zero,omitempty"`
 	// Written says that a task has encoded the value from that type. If a Required member is missing
-	// nevertheless, Condition.Evaluate reports it or, if Strict is set, fails.
+	// nevertheless, Condition.Evaluate reports it or, if Strict is set, fails. From cluster version 12,
+	// that is an error either way; see Graph.LackedField.
 	Written bool `json:"written,omitempty"`
 	Strict  bool `json:"strict,omitempty"`
 }

@@ -18,14 +18,15 @@ type Graph struct {
 	Again *Again `json:"again,omitempty"`
 
 	// The remaining fields are derived by link.
-	chooses    bool       // some step has a condition or is a race
-	listens    bool       // some step waits for a signal
-	undoable   bool       // some step has a compensation task
-	parental   bool       // some step runs child jobs
-	deciders   []StepID   // see Decides
-	deps       [][]StepID // per step, ascending, without repeats
-	dependents [][]StepID // per step, ascending, without repeats
-	races      []StepID   // RaceOf for each step; nil if there are no races
+	chooses    bool         // some step has a condition or is a race
+	listens    bool         // some step waits for a signal
+	undoable   bool         // some step has a compensation task
+	parental   bool         // some step runs child jobs
+	deciders   []StepID     // see Decides
+	tested     testedFields // see LackedField
+	deps       [][]StepID   // per step, ascending, without repeats
+	dependents [][]StepID   // per step, ascending, without repeats
+	races      []StepID     // RaceOf for each step; nil if there are no races
 	selects    selects
 	index      map[string]StepID
 

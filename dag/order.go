@@ -189,6 +189,7 @@ func (g *Graph) link() {
 	g.linkRaces()
 	g.linkCompensation()
 	g.linkSelects()
+	g.linkTestedFields()
 }
 
 // idHeap is a min-heap of step IDs.

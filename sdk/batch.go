@@ -9,7 +9,6 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
-	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
 // States of a batch, in addition to [Success] and [Canceled].
@@ -73,7 +72,7 @@ func Callback[T, Out any](u Submittable[BatchOutcome[T], Out], data T) *BatchCal
 
 func newCallback(u definition, data any) *BatchCallback {
 	graph, err := u.encodedGraph()
-	doc, dataErr := jsontype.Encode(data)
+	doc, dataErr := encodeAny(data)
 	return &BatchCallback{graph: graph, data: doc, err: errors.Join(err, dataErr)}
 }
 

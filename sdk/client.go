@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -30,7 +31,7 @@ import (
 type ClientConfig struct {
 	// Addresses lists nodes or proxies, each as host:port or as a URL, which may have a path prefix.
 	// One is enough; list all nodes, or a load balancer, to tolerate a failure. Default
-	// 127.0.0.1:7400.
+	// 127.0.0.1:7400, which is an error if FANFOLD_ADDR names another node; see [FromEnv].
 	Addresses []string
 	// Namespace is the namespace of this client's jobs and workers. Default "default".
 	Namespace string
@@ -126,11 +127,13 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = warnings()
 	}
+	var errs []error
 	if len(cfg.Addresses) == 0 {
 		cfg.Addresses = []string{defaultAddress}
-		checkDefaultAddress(cfg.Logger)
+		if err := checkDefaultAddress(); err != nil {
+			errs = append(errs, err)
+		}
 	}
-	var errs []error
 	if cfg.sourceErr != nil {
 		errs = append(errs, fmt.Errorf("%s: %w", cfg.source, cfg.sourceErr))
 	}
@@ -166,6 +169,22 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 		c.forWorkers = newClient(cfg, urls, folder)
 	}
 	return c, nil
+}
+
+// checkDefaultAddress rejects a client without addresses if the environment names another cluster.
+// Its jobs would go to whichever node runs on this machine.
+func checkDefaultAddress() error {
+	named := splitAddresses(os.Getenv(addressVariable))
+	isDefault := func(address string) bool {
+		url, _ := wire.BaseURL(strings.Replace(address, "localhost", "127.0.0.1", 1))
+		return strings.HasSuffix(url, "://"+defaultAddress)
+	}
+	if len(named) == 0 || slices.ContainsFunc(named, isDefault) {
+		return nil
+	}
+	// The variable's value is left out, because a URL may contain a password.
+	return fmt.Errorf("Addresses is empty, but %s names another node than the default, %s: "+
+		"use sdk.NewClient(sdk.FromEnv()), or set Addresses", addressVariable, defaultAddress)
 }
 
 // newClient creates a client from a valid configuration, its base URLs and its certificates.

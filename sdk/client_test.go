@@ -397,7 +397,7 @@ func TestWorker_ThatReachesNobodySaysSoSoon(t *testing.T) {
 
 func TestFromEnv_IsAskedForAndNeverTakenByItself(t *testing.T) {
 	t.Setenv("FANFOLD_ADDR", "nonsense")
-	if _, err := sdk.NewClient(sdk.ClientConfig{}); err != nil {
+	if _, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{"a:1"}}); err != nil {
 		t.Errorf("a client read the environment by itself: %v", err)
 	}
 	if _, err := sdk.NewClient(sdk.FromEnv()); err == nil || !strings.Contains(err.Error(), "FANFOLD_ADDR") {

@@ -123,7 +123,7 @@
 //   - Chains: [NewWorkflow], [Then], [After].
 //   - Fan-out and fan-in: [Each], [Fold], [Join], [Zip].
 //   - Reshaping values: [Pick], [Const], [Chunk], [Flatten].
-//   - Branches and races: [If], [When], [Switch], [FirstOf], [SomeOf], [StrictConditions].
+//   - Branches and races: [If], [When], [Switch], [FirstOf], [SomeOf].
 //   - Error handling: [ThenSettled], [Failed], [EachSettled], [Tolerate], [RunAll].
 //   - Sagas (compensation) and cleanup: [WithUndo], [KeepUncertain], [Finally], [JobOutcome].
 //   - Child workflows and dynamic graphs: [ThenJob], [EachJob], [Expand].

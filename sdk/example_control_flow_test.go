@@ -23,7 +23,7 @@ func ExampleIf() {
 	ship := sdk.NewWorkflow("if", func(order sdk.Ref[Order]) sdk.Ref[string] {
 		express := sdk.Pick(order, func(o *Order) *bool { return &o.Express })
 		return sdk.If(express, order, byAir, byRoad)
-	}, sdk.StrictConditions())
+	})
 	fmt.Println(run(ship, Order{Express: true}))
 	fmt.Println(run(ship, Order{}))
 	// Output:

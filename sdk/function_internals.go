@@ -198,7 +198,10 @@ func (internals) ForDryRun(units []Registrable) (map[string]replay.Function, err
 // functionHandler returns the handler that runs h as a durable function.
 func functionHandler(h Handler) Handler {
 	checked := func(ctx context.Context, input []byte) ([]byte, error) {
-		replay.Of(ctx).CheckFields("input", input, worker.AttemptOf(ctx, "a durable function").Task().Input)
+		x, a := replay.Of(ctx), worker.AttemptOf(ctx, "a durable function")
+		if err := x.CheckFields("input", input, a.Task().Input, a.HasOtherTypes()); err != nil {
+			x.Fail(err)
+		}
 		result, err := h(ctx, input)
 		if permanent, ok := err.(*permanentError); ok {
 			if bad, ok := permanent.Unwrap().(*CodecError); ok && bad.What == "input" {

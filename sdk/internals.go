@@ -64,7 +64,6 @@ type unitTask struct {
 	worker.Task // Run is nil if it has no handler
 	Name        string
 	Unit        Registrable // this task alone; nil if it has no handler
-	Lossy       error       // why its input or result does not survive JSON; nil if they do
 }
 
 // KnownJobs is Client.KnownJobs for any request. The namespace defaults to the client's.
@@ -188,7 +187,7 @@ func (c clientInternals) Supervise(s supervisor, labels map[string]string) {
 // Tasks lists the tasks of a unit, so that they can be registered one by one.
 func (internals) Tasks(unit Registrable) (tasks []unitTask) {
 	for _, core := range unit.definition().cores() {
-		task := unitTask{Name: core.name, Lossy: core.lossy, Function: core.function, Run: core.run}
+		task := unitTask{Name: core.name, Function: core.function, Run: core.run}
 		if core.run != nil {
 			task.Unit = handlerOf(core)
 		}

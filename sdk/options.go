@@ -109,7 +109,6 @@ type settings struct {
 	errs    []error
 
 	aboutType      reflect.Type
-	strict         bool // StrictConditions
 	namesUncertain bool // UndoUncertain or KeepUncertain
 }
 
@@ -216,14 +215,7 @@ func milliseconds(d time.Duration) int64 {
 // can still succeed, within the next 10 s. A handler keeps its slot until it returns. Default: none.
 // The resolution is 1 ms.
 func Timeout(d time.Duration) AnyOption {
-	checkUnit("Timeout", d)
-	return func(s *settings) {
-		if d < 0 {
-			s.fail("Timeout(%v) is negative", d)
-			return
-		}
-		optional(s, "timeout_ms", &s.options.TimeoutMS, milliseconds(d))
-	}
+	return func(s *settings) { s.duration("Timeout", "timeout_ms", d, &s.options.TimeoutMS) }
 }
 
 // Queue routes tasks to a named queue. Default "default".
@@ -282,7 +274,8 @@ func (o PlainOption) stepOption(s *settings) { o(s) }
 
 // PartitionBy takes a task's fairness key from its input. pointer is a JSON pointer (RFC 6901) to a
 // string, number or boolean, such as "/customer/id". Names match as in encoding/json, and a missing
-// field is zero. If the key is empty or behind a nil pointer, the job's [Partition] applies.
+// field is zero. If the key is empty or behind a nil pointer, the job's [Partition] applies. A
+// pointer that the task's input type lacks is an error of the declaration.
 //
 // With a [Codec], the client reads the value from the job's input, sends it unencrypted, and logs a
 // warning. To hide it, submit the job with a [Partition] that is a keyed hash of the value.
@@ -304,20 +297,22 @@ func PartitionBy(pointer string) PlainOption {
 // late result is rejected. It must not be shorter than [Timeout]. The default is Timeout plus 20 s,
 // or none without a Timeout.
 func HardTimeout(d time.Duration) AnyOption {
-	checkUnit("HardTimeout", d)
 	return func(s *settings) { s.duration("HardTimeout", "hard_timeout_ms", d, &s.options.HardTimeoutMS) }
 }
 
 // HeartbeatTimeout fails an attempt, like [HardTimeout], if its handler calls neither [Heartbeat]
 // nor [Progress] for d. Use at least a second, because workers batch heartbeats. Default: none.
 func HeartbeatTimeout(d time.Duration) AnyOption {
-	checkUnit("HeartbeatTimeout", d)
 	return func(s *settings) { s.duration("HeartbeatTimeout", "heartbeat_ms", d, &s.options.HeartbeatMS) }
 }
 
 func (s *settings) duration(name, option string, d time.Duration, field *int64) {
 	if d < 0 {
 		s.fail("%s(%v) is negative", name, d)
+		return
+	}
+	if lacksUnit(d) {
+		s.fail("%s(%v): %s", name, d, unitRule)
 		return
 	}
 	optional(s, option, field, milliseconds(d))
@@ -330,7 +325,6 @@ func (o PlainOption) submitOption(s *submitSettings) { s.override = append(s.ove
 // attempt. After that the task is EXPIRED and its job CANCELED. Default: none. It is rejected for
 // tasks of an Each or a Fold; [StartBy] applies to a whole job.
 func QueueWait(d time.Duration) PlainOption {
-	checkUnit("QueueWait", d)
 	return func(s *settings) { s.duration("QueueWait", "queue_wait_ms", d, &s.options.QueueWaitMS) }
 }
 

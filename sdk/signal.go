@@ -109,13 +109,8 @@ func addWait(after Anchor, at, signal string, opts []WaitOption) anchor {
 // Within sets the timeout of a wait. When it expires, the workflow continues with
 // [Received.TimedOut] set. By default a step waits forever.
 func Within(d time.Duration) WaitOnly {
-	checkUnit("Within", d)
-	return within(d)
-}
-
-func within(d time.Duration) WaitOnly {
 	return func(s *settings) {
-		if d <= 0 || milliseconds(d) > dag.MaxDurationMS {
+		if d < time.Millisecond || milliseconds(d) > dag.MaxDurationMS {
 			s.fail("Within(%v) is not between 1ms and %v", d, time.Duration(dag.MaxDurationMS)*time.Millisecond)
 			return
 		}
@@ -125,9 +120,8 @@ func within(d time.Duration) WaitOnly {
 
 // OrFail is like [Within], but the step fails when the timeout expires.
 func OrFail(d time.Duration) WaitOnly {
-	checkUnit("OrFail", d)
 	return func(s *settings) {
-		within(d)(s)
+		Within(d)(s)
 		s.options.LateFails = true
 	}
 }
@@ -185,7 +179,7 @@ func toSubject(subject any) Recipient {
 		if t == reflect.TypeFor[string]() {
 			return
 		}
-		doc, _ := encodeAny(subject) // without JSON, only the printed text is left
+		doc, _ := jsontype.Encode(subject) // without JSON, only the printed text is left
 		stored := dag.PartitionOf(doc, "")
 		if stored == "" || stored == q.Subject {
 			return

@@ -3,7 +3,6 @@ package sdk_test
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -72,16 +71,4 @@ func TestJobKey_ProtectsASubmissionThatAnotherJobAbsorbed(t *testing.T) {
 			wantEqual(t, strings.Count(logged.String(), warning), 1)
 		})
 	}
-}
-
-func TestJobKey_WarnsOnceIfEmpty(t *testing.T) {
-	logged := new(logText)
-	defer slog.SetDefault(slog.Default())
-	slog.SetDefault(logged.logger())
-	sdk.ForgetWarnings()
-	sdk.JobKey("k")
-	for range 2 {
-		sdk.JobKey("")
-	}
-	wantEqual(t, strings.Count(logged.String(), "JobKey is empty"), 1)
 }

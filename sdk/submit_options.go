@@ -83,14 +83,14 @@ var idEntropy = &ulid.LockedMonotonicReader{MonotonicReader: ulid.Monotonic(rand
 // JobKey sets an idempotency key for the submission. For 24 h, and for as long as the job runs, a
 // submission with the same key, workflow name and input returns the same job, even if it was purged
 // or if options or steps have changed. One with another workflow or input fails with [ErrConflict].
-// The key is shown with the job. An empty key is no key, and logs a warning.
+// The key is shown with the job. An empty key is [ErrInvalid].
 func JobKey(key string) SubmitOption {
-	if key == "" {
-		at := caller(1)
-		warn.Once(slog.Default(), at, "fanfold: JobKey is empty, so a repeated submission creates a second job",
-			"at", at)
-	}
-	return submitFunc(func(s *submitSettings) { s.job.Key = key })
+	return submitFunc(func(s *submitSettings) {
+		if key == "" { // a repeated submission would create a second job
+			s.fail("JobKey: %w: the key is empty; for a job without a key, leave the option out", ErrInvalid)
+		}
+		s.job.Key = key
+	})
 }
 
 // StartAt schedules the job to start at t. The resolution is 1 ms.
@@ -118,10 +118,9 @@ func RunIn(d time.Duration) SubmitOption {
 
 // Retain sets the job's retention: how long it is kept after it finishes.
 func Retain(d time.Duration) SubmitOption {
-	checkUnit("Retain", d)
 	return submitFunc(func(s *submitSettings) {
-		if d <= 0 {
-			s.errs = append(s.errs, fmt.Errorf("Retain(%v): %w: not positive", d, ErrInvalid))
+		if d < time.Millisecond {
+			s.fail("Retain(%v): %w: %s", d, ErrInvalid, unitRule)
 		}
 		s.job.RetainMs = milliseconds(d)
 	})
@@ -136,10 +135,9 @@ func StartBy(t time.Time) SubmitOption {
 // StartWithin is [StartBy] as a duration, measured by the cluster from the submission, or from
 // [StartAt] if that is later.
 func StartWithin(d time.Duration) SubmitOption {
-	checkUnit("StartWithin", d)
 	return submitFunc(func(s *submitSettings) {
-		if d <= 0 {
-			s.fail("StartWithin(%v): %w: not positive", d, ErrInvalid)
+		if d < time.Millisecond {
+			s.fail("StartWithin(%v): %w: %s", d, ErrInvalid, unitRule)
 		}
 		s.options().StartWithinMs = milliseconds(d)
 	})
@@ -163,10 +161,9 @@ func (o JobOption) submitOption(s *submitSettings) { o(s) }
 // If the job has several steps or calls, give its queues [OrderStartedFirst]. By default each joins
 // the back of its queue, so in a backlog every job can time out half done.
 func JobTimeout(d time.Duration) JobOption {
-	checkUnit("JobTimeout", d)
 	return func(s *submitSettings) {
-		if d <= 0 {
-			s.fail("JobTimeout(%v): %w: not positive", d, ErrInvalid)
+		if d < time.Millisecond {
+			s.fail("JobTimeout(%v): %w: %s", d, ErrInvalid, unitRule)
 		}
 		s.options().TimeoutMs = milliseconds(d)
 	}
@@ -283,8 +280,7 @@ func Unique(cfg UniqueConfig) SubmitOption {
 // window starts with the submission that creates the job, and later submissions within it return
 // that job; see [Job.Existing]. An empty key is derived from the input.
 func Throttle(key string, d time.Duration) SubmitOption {
-	checkUnit("Throttle", d)
-	return uniqueOption(&apiv1.Unique{Mode: "throttle", Key: key, PeriodMs: milliseconds(d)}, d <= 0)
+	return uniqueOption(&apiv1.Unique{Mode: "throttle", Key: key, PeriodMs: milliseconds(d)}, d < time.Millisecond)
 }
 
 // Debounce does not order jobs: if one fails an attempt, a newer one can run during its backoff, and
@@ -298,8 +294,7 @@ func Throttle(key string, d time.Duration) SubmitOption {
 // If a client repeats an earlier submission, as after a lost response, the old input does not come
 // back: the cluster recognizes the last 32 submissions for 24 hours.
 func Debounce(key string, d, most time.Duration) SubmitOption {
-	checkUnit("Debounce", d)
-	bad := d <= 0 || most < 0 || key == ""
+	bad := d < time.Millisecond || most < 0 || lacksUnit(most) || key == ""
 	return uniqueOption(&apiv1.Unique{Mode: "debounce", Key: key, PeriodMs: milliseconds(d), MaxMs: milliseconds(most)}, bad)
 }
 
@@ -315,7 +310,7 @@ func uniqueOption(u *apiv1.Unique, bad bool) SubmitOption {
 		case s.job.Options.GetUnique() != nil:
 			s.fail("Unique, Throttle, Debounce, KeepLatest: %w: use only one of them, once", ErrInvalid)
 		case bad:
-			s.fail("%s key %q: %w: the period must be positive, and this mode may require an explicit key", u.Mode, u.Key, ErrInvalid)
+			s.fail("%s key %q: %w: the period must be at least 1ms, and this mode may require an explicit key", u.Mode, u.Key, ErrInvalid)
 		case len(u.Key) > 255:
 			s.fail("%s key: %w: it has %d bytes, and the limit is 255: use a hash of it", u.Mode, ErrInvalid, len(u.Key))
 		}

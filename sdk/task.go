@@ -2,9 +2,7 @@ package sdk
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -12,9 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/lossy"
 	"github.com/fanfold/fanfold/sdk/internal/stopsignal"
-	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
 
 // Func is a task's handler. It runs at least once: a worker can die after a side effect and before
@@ -65,7 +61,6 @@ type taskCore struct {
 
 	defaults string // the options of NewTask or Declare, as workers announce them
 	queue    string // of the task that was declared or bound
-	lossy    error  // why its types do not survive JSON; nil: they do
 }
 
 // NewTask declares a task (a background job, or an activity of a workflow) and its handler. Give
@@ -73,8 +68,9 @@ type taskCore struct {
 //
 // The name is stored with every job and identifies the task across applications, so it must not
 // change while jobs are unfinished. NewTask panics on an invalid name or option, and on types that
-// JSON cannot represent. It logs a warning for types that JSON would damage, such as a struct with
-// unexported fields. Tag an unexported field json:"-" to say that it is not meant to be kept.
+// JSON cannot represent. A value that JSON would damage, such as one with data in an unexported
+// field, is an error of its submission or of the task that returns it. Tag such a field json:"-" to
+// say that it is not meant to be kept.
 //
 // Workers announce the options to the cluster, which applies them to every submission of the task
 // that does not set them itself.
@@ -120,7 +116,6 @@ func declareTask(name string, in, out any, opts []TaskOption, at string) *taskDe
 	core.types = jsontype.Fingerprint(core.in, core.out)
 	core.defaults = t.announcement()
 	core.queue = t.options.Queue
-	core.lossy = checkTypes("task", name, at, core.in, core.out)
 	return t
 }
 
@@ -214,8 +209,8 @@ func (t *taskDef) resolve() []error {
 	for _, o := range t.opts {
 		o.taskOption(&s)
 	}
+	s.resolvePartition(t.core.in)
 	t.options, t.defaults = s.options, s.jobDefaults()
-	t.options.PartitionAs = t.core.partitionType(t.options.PartitionBy)
 	t.options.Durable = t.core.function
 	t.options.UndoUncertain = s.undoesUncertain(t.undo != nil)
 	return s.errs
@@ -271,6 +266,9 @@ func (c *taskCore) runner(invoke invoker) Handler {
 		if err := decode(input, into); err != nil {
 			return NoEffect(taskDecodeError(ctx, "input", input, c.in, err))
 		}
+		if err := c.checkRename(ctx, input); err != nil {
+			return err
+		}
 		if externalIn {
 			keepExternals(ctx, ClientOf(ctx), Log(ctx), Info(ctx).Job, reflect.ValueOf(into).Elem().Interface())
 		}
@@ -307,23 +305,6 @@ func (t *taskDef) announcement() string {
 	o := t.options
 	o.JobTimeoutMS = job.job.GetOptions().GetTimeoutMs()
 	return string(dag.EncodeDefaults(o))
-}
-
-// checkTypes warns about input and result types that JSON would damage, and returns the reason.
-func checkTypes(what, name, at string, in, out reflect.Type) error {
-	err := lossy.Check(in)
-	if out != in {
-		err = errors.Join(err, lossy.Check(out))
-	}
-	if err == nil {
-		for _, field := range append(lossy.Unexported(in), lossy.Unexported(out)...) {
-			warn.Once(slog.Default(), field, `fanfold: an unexported field is lost in JSON encoding: export it, or tag it json:"-"`,
-				"field", field, what, name, "declared", at)
-		}
-		return nil
-	}
-	slog.Warn("fanfold: a type does not survive JSON encoding", what, name, "declared", at, "error", err)
-	return fmt.Errorf("%s %s: %w", what, name, err)
 }
 
 func (t *taskDef) eachQueue(f func(task, queue string)) {

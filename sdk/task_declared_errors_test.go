@@ -105,7 +105,7 @@ func TestFailed_BranchesOnASettledStep(t *testing.T) {
 	w := sdk.NewWorkflow("w", func(in sdk.Ref[string]) sdk.Ref[string] {
 		s := sdk.ThenSettled(in, pay)
 		return sdk.If(sdk.Failed(s), s, byCode, says[result]("paid"))
-	}, sdk.StrictConditions())
+	})
 	codec, err := sdk.NewAESGCM("k", map[string][]byte{"k": make([]byte, 16)})
 	check(t, err)
 	inCluster(t, func(t *testing.T, c *sdktest.Cluster) {

@@ -196,6 +196,7 @@ func failure(err error) *apiv1.Failure {
 	if input, ok := errors.AsType[*inputError](err); ok {
 		f.UndecodableInput = &input.member
 	}
+	_, f.RenamedField = errors.AsType[*renameError](err)
 	if p, ok := errors.AsType[*PanicError](err); ok {
 		f.Error.Stack = sdkerr.Clip(string(p.Stack), maxErrorStack)
 	}
@@ -329,7 +330,7 @@ func identify(err error, all []declaredError) (code, details string) {
 		if all[i].typ == nil {
 			return all[i].code, ""
 		}
-		doc, encodeErr := encodeAny(err)
+		doc, encodeErr := jsontype.Encode(err)
 		if encodeErr == nil && len(doc) > maxErrorDetails {
 			encodeErr = fmt.Errorf("they have %d bytes of JSON, and the limit is %d", len(doc), maxErrorDetails)
 		}
@@ -364,7 +365,7 @@ func recognize(code string, details any) (found []error) {
 			if d.typ.Kind() == reflect.Pointer {
 				into.Elem().Set(reflect.New(d.typ.Elem()))
 			}
-			if doc, err := encodeAny(details); err == nil && details != nil {
+			if doc, err := jsontype.Encode(details); err == nil && details != nil {
 				_ = jsontype.Unmarshal(doc, into.Interface()) // the identity matters more than a field that has changed its type
 			}
 			found = append(found, into.Elem().Interface().(error))

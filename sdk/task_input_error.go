@@ -1,13 +1,16 @@
 package sdk
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"maps"
 	"reflect"
 	"slices"
 
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // inputError is the cause of a CodecError for a task's input. Its member lets the cluster tell
@@ -32,4 +35,21 @@ func newInputError(doc []byte, t reflect.Type, err error) *inputError {
 		}
 	}
 	return &inputError{error: err}
+}
+
+// renameError makes a task wait for a worker whose input type fits, without using an attempt.
+type renameError struct{ error }
+
+// checkRename rejects an input that would decode without the value of a renamed field. A function
+// is held instead; see functionHandler.
+func (c *taskCore) checkRename(ctx context.Context, input []byte) error {
+	a, ok := worker.Find(ctx)
+	if !ok || !a.HasOtherTypes() || c.function {
+		return nil
+	}
+	rename := jsontype.FindRename(input, c.in, false)
+	if rename == nil {
+		return nil
+	}
+	return &renameError{errors.New("the input " + rename.Describe(ownerOf(a).client.cfg.Codec != nil))}
 }

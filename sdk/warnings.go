@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"os"
 	"path"
 	"slices"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+
 	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -20,8 +20,11 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
 
-// checkUnit warns about a duration that looks like a number without its unit, as in Timeout(30). It
-// must be called by the option's function.
+// unitRule rejects a limit that looks like a number without its unit, as in Timeout(30).
+const unitRule = "the duration must be at least 1ms: did you leave out its unit, such as time.Second?"
+
+// checkUnit only warns about such a delay, because one from time.Until may rightly be that short. It
+// must be called by the function that takes the delay.
 func checkUnit(option string, d time.Duration) {
 	if lacksUnit(d) {
 		warnOfUnit(option, d, caller(2))
@@ -34,21 +37,6 @@ func warnOfUnit(option string, d time.Duration, at string) {
 	warn.Once(slog.Default(), at,
 		"fanfold: a duration is below the resolution of 1 ms: did you leave out its unit, such as time.Second?",
 		"option", option, "duration", d, "at", at)
-}
-
-// checkDefaultAddress warns about a client without addresses if the environment names another
-// cluster. Its jobs would go to whichever node runs on this machine.
-func checkDefaultAddress(log *slog.Logger) {
-	named := splitAddresses(os.Getenv(addressVariable))
-	isDefault := func(address string) bool {
-		url, _ := wire.BaseURL(strings.Replace(address, "localhost", "127.0.0.1", 1))
-		return strings.HasSuffix(url, "://"+defaultAddress)
-	}
-	if len(named) > 0 && !slices.ContainsFunc(named, isDefault) {
-		// The variable's value is left out, because a URL may contain a password.
-		warn.Once(log, "", "fanfold: a client uses the default address, although "+addressVariable+" names another: "+
-			"create it with sdk.NewClient(sdk.FromEnv()), or set ClientConfig.Addresses", "address", defaultAddress)
-	}
 }
 
 // A job whose task no worker runs would make Await hang without a word. So the client asks the

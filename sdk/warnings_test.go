@@ -201,32 +201,6 @@ func TestBuild_WarnsAboutAClosure(t *testing.T) {
 	wantEqual(t, logOf(t, w, 0, registered), "")
 }
 
-func TestNewTask_WarnsAboutLostFieldsAndMissingUnits(t *testing.T) {
-	warnings := captureWarnings(t)
-	type deliberate struct {
-		Name  string
-		cache string `json:"-"`
-		mu    sync.Mutex
-		At    time.Time
-	}
-	d := &deliberate{cache: "x"}
-	d.mu.Lock()
-	identity[*deliberate]("fine", sdk.Timeout(30*time.Second), sdk.Timeout(0))
-	wantEqual(t, warnings.String(), "")
-
-	type line struct {
-		Item  string
-		cents int
-	}
-	type order struct{ Lines []line }
-	wantEqual(t, sdktest.Run(t, identity[order]("partly"), order{[]line{{"a", 1}}}).Lines[0], line{Item: "a"})
-	wantEqual(t, strings.Count(warnings.String(), "field=sdk_test.line.cents"), 1)
-	identity[struct{ hidden int }]("wholly")
-	wantEqual(t, strings.Count(warnings.String(), "exports none of its fields"), 1)
-	sdk.Timeout(30)
-	wantText(t, warnings, "leave out its unit", "option=Timeout duration=30ns at=sdk/warnings_test.go:")
-}
-
 func TestCheck_NamesTheRealCause(t *testing.T) {
 	notify := says[sdk.Pair[string, int]]("notify")
 	check(t, sdk.Check("outer", func(in sdk.Ref[int]) sdk.Ref[string] {
@@ -331,7 +305,7 @@ func TestAwait_NamesTheErrorOfATaskThatBacksOff(t *testing.T) {
 	})
 }
 
-func TestNewClient_WarnsOnceIfItIgnoresTheEnvironment(t *testing.T) {
+func TestNewClient_FailsIfItWouldIgnoreTheEnvironment(t *testing.T) {
 	noDial := func(context.Context, string, string) (net.Conn, error) {
 		t.Error("the client dials without a call")
 		return nil, net.ErrClosed
@@ -349,14 +323,12 @@ func TestNewClient_WarnsOnceIfItIgnoresTheEnvironment(t *testing.T) {
 		{variable: ""},
 	} {
 		t.Setenv("FANFOLD_ADDR", c.variable)
-		warnings := captureWarnings(t)
-		for range 2 {
-			client, err := sdk.NewClient(sdk.ClientConfig{Addresses: c.addresses, Dialer: noDial})
-			check(t, err)
+		client, err := sdk.NewClient(sdk.ClientConfig{Addresses: c.addresses, Dialer: noDial})
+		if err == nil {
 			client.Close()
 		}
-		if strings.Count(warnings.String(), "sdk.FromEnv") != c.want {
-			t.Errorf("%+v: logged %q", c, warnings)
+		if strings.Count(fmt.Sprint(err), "sdk.FromEnv") != c.want {
+			t.Errorf("%+v: got %v", c, err)
 		}
 	}
 }

@@ -84,11 +84,11 @@ const (
 
 // WebhookEvent is an inbound webhook message, as the input of the job that it starts.
 type WebhookEvent[T any] struct {
-	ID         string `json:"id"`          // the sender's ID; deduplicated for 7 days
-	Source     string `json:"source"`      // name of the source
-	Event      string `json:"event"`       // the message's type; "" = it has none
-	ReceivedMS int64  `json:"received_ms"` // when a node received it, unix ms
-	Payload    T      `json:"payload"`     // the body
+	ID         string `json:"id"`                        // the sender's ID; deduplicated for 7 days
+	Source     string `json:"source"`                    // name of the source
+	Event      string `json:"event"`                     // the message's type; "" = it has none
+	ReceivedMS int64  `json:"received_ms"`               // when a node received it, unix ms
+	Payload    T      `json:"payload" fanfold:"foreign"` // the body
 }
 
 // WebhookSource configures an inbound webhook. Senders POST to http://NODE/hooks/NAMESPACE/NAME.

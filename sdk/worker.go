@@ -19,6 +19,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/lossy"
 	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
@@ -29,11 +30,9 @@ type WorkerConfig struct {
 	// Name is a display name. Default: the host name and process ID.
 	Name string
 	// Queues maps each queue to serve to its concurrency: the number of its tasks that this worker
-	// runs at once. If Slots is set, the numbers are weights. Default {"default": 8}.
+	// runs at once. If Slots is set, the numbers are weights. By default the worker serves the queue
+	// "default" and those of its registered tasks, with 8 slots each.
 	Queues map[string]int
-	// AllQueues also serves the queues of registered tasks that Queues does not list, with 8 slots
-	// each, or a weight of 1 if Slots is set. Without it, Run logs a warning about such tasks.
-	AllQueues bool
 	// Slots is the worker's total concurrency, at most 10,000. Queues with waiting tasks share it
 	// by weight. By default each queue has its own slots.
 	Slots int
@@ -138,9 +137,6 @@ func (cfg WorkerConfig) withDefaults() (WorkerConfig, []error) {
 		host, _ := os.Hostname()
 		cfg.Name = host + "-" + strconv.Itoa(os.Getpid())
 	}
-	if len(cfg.Queues) == 0 {
-		cfg.Queues = map[string]int{"default": defaultSlots}
-	}
 	for k, v := range cfg.Labels {
 		if !utf8.ValidString(k + v) {
 			errs = append(errs, fmt.Errorf("label %q=%q is not UTF-8", k, v))
@@ -227,6 +223,10 @@ func (w *Worker) Register(units ...Registrable) {
 }
 
 func (w *Worker) add(core *taskCore) {
+	if err := cmp.Or(lossy.Certain(core.in), lossy.Certain(core.out)); err != nil {
+		w.errs = append(w.errs,
+			fmt.Errorf("%s: task %s has a type that does not survive JSON: %w", core.at, core.name, err))
+	}
 	w.tasks[core.name] = core
 	private.Of(w).Tasks[core.name] = &worker.Task{
 		Run: w.intercept(core.run), Input: core.in, Types: core.types, Defaults: core.announced(),
@@ -262,7 +262,11 @@ func (w *Worker) Run(ctx context.Context) error {
 		w.cfg.Logger.Error("worker cannot start", "worker", w.cfg.Name, "error", err.Error()) // `go worker.Run(ctx)` discards the result
 		return fmt.Errorf("sdk: worker %s: %w", w.cfg.Name, err)
 	}
-	w.checkQueues()
+	if len(w.cfg.Queues) == 0 {
+		w.cfg.Queues = w.defaultQueues()
+		private.Of(w).Queues = w.cfg.Queues
+	}
+	w.checkDefaults()
 	if w.app.supervisor != nil {
 		return w.app.supervisor(ctx, w, w.serve)
 	}
@@ -277,34 +281,23 @@ func (w *Worker) serve(ctx context.Context) error {
 	return nil
 }
 
-// defaultSlots is the concurrency of a queue that the configuration does not list.
+// defaultSlots is the concurrency of each queue if the configuration lists none.
 const defaultSlots = 8
 
-// checkQueues serves, or warns about, the queues of registered tasks that Queues does not list.
-func (w *Worker) checkQueues() {
-	missing := map[string][]string{}
+// defaultQueues returns the default queue and those of the tasks that the worker can run.
+func (w *Worker) defaultQueues() map[string]int {
+	queues := map[string]int{dag.DefaultQueue: defaultSlots}
 	for _, u := range w.units {
 		u.definition().eachQueue(func(task, queue string) {
-			queue = cmp.Or(queue, dag.DefaultQueue)
-			if w.tasks[task] != nil && w.cfg.Queues[queue] == 0 {
-				missing[queue] = append(missing[queue], task)
+			if w.tasks[task] != nil {
+				queues[cmp.Or(queue, dag.DefaultQueue)] = defaultSlots
 			}
 		})
 	}
-	w.cfg.Queues = maps.Clone(w.cfg.Queues)
-	private.Of(w).Queues = w.cfg.Queues
-	for _, queue := range slices.Sorted(maps.Keys(missing)) {
-		switch {
-		case !w.cfg.AllQueues:
-			tasks := slices.Compact(slices.Sorted(slices.Values(missing[queue])))
-			w.cfg.Logger.Warn("worker does not serve the queue of some registered tasks: add it to WorkerConfig.Queues, or set AllQueues",
-				"worker", w.cfg.Name, "queue", queue, "tasks", tasks[:min(len(tasks), 20)])
-		case w.cfg.Slots > 0:
-			w.cfg.Queues[queue] = 1
-		default:
-			w.cfg.Queues[queue] = defaultSlots
-		}
-	}
+	return queues
+}
+
+func (w *Worker) checkDefaults() {
 	for name, core := range w.tasks {
 		if len(core.defaults) > dag.MaxDefaults {
 			w.cfg.Logger.Warn("a task's options are too large to announce, so they apply only to submitters that declare them", "task", name)

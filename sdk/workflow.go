@@ -79,10 +79,8 @@ func NewWorkflow[In, Out any](name string, build func(in Ref[In]) Ref[Out], opts
 }
 
 // Check validates a workflow as NewWorkflow does, but returns the joined errors and does not panic.
-// It also rejects an assignment in a [Pick] function, about which NewWorkflow only warns.
 func Check[In, Out any](name string, build func(in Ref[In]) Ref[Out], opts ...WorkflowOption) error {
 	b := newBuilder(name, opts, caller(1))
-	b.checking = true
 	return new(workflowDef).define(b, (*In)(nil), build(Ref[In]{at: b.input()}).at)
 }
 

@@ -16,8 +16,8 @@ func isTrue(v anchor) dag.Condition {
 // branch otherwise. It returns the result of the branch that ran. The steps of the other branch are
 // SKIPPED.
 //
-// If cond is a field of a task's result, give the workflow [StrictConditions]. Otherwise a field that
-// a deploy has renamed counts as false, and the job takes the wrong branch.
+// If cond is a field of a task's result, an attempt whose result lacks that field fails, as after a
+// rename. A field with omitempty or omitzero may be missing, and is then false.
 //
 // The cluster evaluates cond, so a [Codec] never encodes it. Take it from a task that returns a
 // bool, or select it with [Pick]; see also [Failed]. A value that Go could not decode as a bool
@@ -33,7 +33,6 @@ func addIf(at string, cond, in anchor, yes, no definition) anchor {
 }
 
 // When runs u on the input if cond is true. Otherwise u's steps are SKIPPED and the result is nil.
-// As with [If], give the workflow [StrictConditions].
 func When[In, Out any](cond Ref[bool], in Ref[In], u Unit[In, Out]) Ref[*Out] {
 	return Ref[*Out]{at: addWhen(caller(1), cond.at, in.at, u.definition())}
 }

@@ -3,7 +3,6 @@ package sdk
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"sync/atomic"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/sdk/internal/warn"
 )
 
 // builder collects the steps of one workflow while its build function runs, on one goroutine. It
@@ -29,7 +27,6 @@ type builder struct {
 	when     []dag.Condition // conditions of the enclosing branches
 	again    *dag.Again
 	errs     []error
-	checking bool // for Check: warnings are errors
 	done     bool // build has returned, so this builder's Refs are invalid
 }
 
@@ -56,15 +53,6 @@ func (b *builder) input() anchor { return anchor{b: b, expr: dag.Expr{Op: dag.Op
 
 func (b *builder) fail(at, format string, args ...any) {
 	b.errs = append(b.errs, fmt.Errorf("%s: %s", at, fmt.Sprintf(format, args...)))
-}
-
-// warn reports a mistake that some correct programs contain.
-func (b *builder) warn(at, message string) {
-	if b.checking {
-		b.fail(at, "%s", message)
-		return
-	}
-	warn.Once(slog.Default(), at, "fanfold: "+message, "at", at, "workflow", b.name)
 }
 
 func (b *builder) failAll(at string, errs []error) {
@@ -144,9 +132,9 @@ func addStep(in anchor, at string, spec stepSpec) anchor {
 		s.errs = append(s.errs, spec.list)
 	}
 	s.checkUncertain(spec.core.name, spec.undo != nil)
+	s.resolvePartition(spec.core.in)
 	b.failAll(at, s.errs)
 	s.options.UndoUncertain = s.undoesUncertain(spec.undo != nil)
-	s.options.PartitionAs = spec.core.partitionType(s.options.PartitionBy)
 	s.options.Durable = spec.core.function || (spec.merge != nil && spec.merge.function)
 	b.defaults.unset = append(b.defaults.unset, s.unset...)
 	step := dag.Step{

@@ -241,10 +241,9 @@ func After(refs ...Anchor) StepOnly {
 // worker. A retry of the job keeps the due time, unless an earlier step runs again and restarts the
 // delay. The resolution is 1 ms.
 func Delay(d time.Duration) StepOnly {
-	checkUnit("Delay", d)
 	return func(s *settings) {
-		if d < 0 || milliseconds(d) > dag.MaxDurationMS {
-			s.fail("Delay(%v) is not between 0 and %v", d, time.Duration(dag.MaxDurationMS)*time.Millisecond)
+		if d < 0 || lacksUnit(d) || milliseconds(d) > dag.MaxDurationMS {
+			s.fail("Delay(%v) is neither 0 nor between 1ms and %v", d, time.Duration(dag.MaxDurationMS)*time.Millisecond)
 			return
 		}
 		s.options.DelayMS = milliseconds(d)

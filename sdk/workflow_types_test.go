@@ -236,7 +236,7 @@ func TestInto_OverwritesWhatItsFunctionStores(t *testing.T) {
 	wantEqual(t, fmt.Sprint(sdktest.Run(t, w, []string{"a"})), "{[a]}")
 }
 
-func TestPick_WarnsOnceAboutAnAssignment(t *testing.T) {
+func TestPick_RejectsAnAssignment(t *testing.T) {
 	type order struct{ Currency, Fallback string }
 	build := func(o sdk.Ref[order]) sdk.Ref[string] {
 		return sdk.Then(sdk.Pick(o, func(o *order) *string {
@@ -246,12 +246,6 @@ func TestPick_WarnsOnceAboutAnAssignment(t *testing.T) {
 			return &o.Currency
 		}), identity[string]("same"))
 	}
-	warnings := captureWarnings(t)
-	for _, currency := range []string{"USD", ""} {
-		wantEqual(t, sdktest.Run(t, sdk.NewWorkflow("w", build), order{Currency: currency}), currency)
-	}
-	wantEqual(t, strings.Count(warnings.String(), "changes the field"), 1)
-	wantText(t, warnings, "at=sdk/workflow_types_test.go:")
 	wantText(t, sdk.Check("w", build), "workflow_types_test.go:", "changes the field")
 
 	// The assignment must not hide a choice that only a later sample reveals.
@@ -401,8 +395,6 @@ func TestPartitionBy_ReadsTheGoValue(t *testing.T) {
 		wantEqual(t, partition(sdk.Declare[mail, mail]("announced")), "acme")
 	})
 	wantEqual(t, warnings.String(), "")
-	identity[mail]("misspelled", sdk.PartitionBy("/tenat"))
-	wantText(t, warnings, "finds no fairness key", "tenat")
 }
 
 func TestPartitionBy_WarnsOnceThatItBypassesTheCodec(t *testing.T) {
@@ -506,7 +498,7 @@ func padded(n int) func(sdk.Ref[tiered]) sdk.Ref[string] {
 	}
 }
 
-func TestIf_ReportsAFieldThatAResultLacks(t *testing.T) {
+func TestIf_FailsTheAttemptWhoseResultLacksTheField(t *testing.T) {
 	type before struct{ Fraud bool }
 	type after struct{ IsFraud bool }
 	deployed := sdk.NewTask("check", func(context.Context, int) (after, error) { return after{true}, nil })
@@ -517,29 +509,37 @@ func TestIf_ReportsAFieldThatAResultLacks(t *testing.T) {
 		c.StartWorker(sdk.WorkerConfig{}, deployed, nested)
 		job, err := sdk.NewWorkflow("w", build).Submit(t.Context(), c.Client(), 0)
 		check(t, err)
-		got, err := job.Await(t.Context())
-		wantEqual(t, fmt.Sprint(got, err), "no<nil>")
-		lines := jobLog(t, c, job.ID())
-		if len(lines) != 1 || !strings.Contains(lines[0], `step check lacks the field "Fraud"`) {
-			t.Fatalf("the log is %q", lines)
-		}
-		warnings := map[string]string{}
-		for a, err := range c.Client().Attempts(t.Context(), job.ID(), sdk.AttemptFilter{}) {
-			check(t, err)
-			warnings[a.GetStep()] = a.GetWarning()
-		}
-		wantText(t, warnings["check"], `lacks the field "Fraud"`)
-		wantEqual(t, warnings["nested/no"], "")
+		time.Sleep(time.Second)
+		why, err := c.Client().Explain(t.Context(), job.ID())
+		check(t, err)
+		wantText(t, why, "attempt 1 of 25 failed", "lacks the field", "Fraud")
+		c.StartWorker(sdk.WorkerConfig{}, declared.Bind(func(context.Context, int) (before, error) {
+			return before{true}, nil
+		}))
+		got, err := job.Await(within(t, time.Hour))
+		wantEqual(t, fmt.Sprint(got, err), "yes<nil>")
 	})
-	_, err := sdktest.Try(t, sdk.NewWorkflow("w", build, sdk.StrictConditions()), 0, sdktest.Register(deployed))
-	var failed *sdk.JobError
-	if !errors.As(err, &failed) || failed.Type != "fanfold.BadCondition" {
-		t.Errorf("with StrictConditions: %v", err)
+	once := declared.With(sdk.NoRetry())
+	for errorType, source := range map[string]func(sdk.Ref[int]) sdk.Ref[before]{
+		"fanfold.MissingField": func(in sdk.Ref[int]) sdk.Ref[before] {
+			return sdk.FirstOf([]sdk.Ref[before]{sdk.Then(in, once)})
+		},
+		// A child job does not know what its parent tests.
+		"fanfold.BadCondition": func(in sdk.Ref[int]) sdk.Ref[before] {
+			child := func(in sdk.Ref[int]) sdk.Ref[before] { return sdk.Then(in, once) }
+			return sdk.ThenJob(in, sdk.NewWorkflow("child", child))
+		},
+	} {
+		w := sdk.NewWorkflow("w", func(in sdk.Ref[int]) sdk.Ref[string] { return sdk.Then(source(in), nested) })
+		_, err := sdktest.Try(t, w, 0, sdktest.Register(deployed))
+		if failed, _ := errors.AsType[*sdk.JobError](err); failed == nil || failed.Type != errorType {
+			t.Errorf("got %v, want %s", err, errorType)
+		}
+		wantText(t, err, `the result lacks the field "Fraud"`)
 	}
-	wantText(t, err, `check/Fraud: the result lacks the field "Fraud"`)
 
 	// Inputs and joins may leave fields out.
-	got, err := runJSON(t, sdk.NewWorkflow("w", branchOn(fraud), sdk.StrictConditions()), `{}`)
+	got, err := runJSON(t, sdk.NewWorkflow("w", branchOn(fraud)), `{}`)
 	wantEqual(t, fmt.Sprint(got, err), "no<nil>")
 	type both struct{ A, B bool }
 	joining := sdk.NewWorkflow("joining", func(in sdk.Ref[bool]) sdk.Ref[both] {
@@ -547,7 +547,7 @@ func TestIf_ReportsAFieldThatAResultLacks(t *testing.T) {
 	})
 	wantEqual(t, sdktest.Run(t, sdk.NewWorkflow("w", func(in sdk.Ref[bool]) sdk.Ref[string] {
 		return branchOn(func(b *both) *bool { return &b.B })(sdk.ThenJob(in, joining))
-	}, sdk.StrictConditions()), true), "no")
+	}), true), "no")
 }
 
 func jobLog(t *testing.T, c *sdktest.Cluster, id string) (lines []string) {

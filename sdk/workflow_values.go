@@ -172,8 +172,8 @@ func constant(near Anchor, at string, typ, v any) anchor {
 // as in encoding/json, and a field that is missing, or behind a nil pointer, is zero.
 //
 // field runs only while the workflow is built, on sample values, so it cannot compute anything. A
-// function that is seen to choose between fields is a build error. An assignment to the field has
-// no effect on jobs: it logs a warning, and is an error in [Check].
+// function that is seen to choose between fields is a build error. So is an assignment to the
+// field, which no job would see.
 //
 // If the struct has JSON methods, a sample shows where they store the field. It is a build error if
 // they transform the field, or write it under a name that they do not read. If the sample does not
@@ -194,8 +194,10 @@ func pickField(v anchor, at string, field fieldpath.Func) anchor {
 		b.fail(at, "Pick: %v", err)
 		return b.failed()
 	}
-	if f.Assigned { // a default, for example, is harmless as long as every job sets the field
-		b.warn(at, "Pick: the function changes the field that it selects, but no job sees that change: "+fieldpath.LogicAdvice)
+	if f.Assigned {
+		b.fail(at, "Pick: the function changes the field that it selects, but no job sees that change: %s",
+			fieldpath.LogicAdvice)
+		return b.failed()
 	}
 	picked := dag.Pick(v.expr, dag.Pointer(f.Names...))
 	picked.As = &dag.As{Path: f.Path}
@@ -242,17 +244,6 @@ func listExpr(in anchor, at string, check error, e dag.Expr) anchor {
 // The cluster reads some values itself: those of conditions, subjects and fairness keys. A graph
 // names their Go types (dag.As), so that the cluster sees what a task would decode.
 
-// StrictConditions makes a job fail if a condition tests a field that a task's result lacks
-// although its Go type always writes it, as after the field was renamed in a deploy. By default the
-// field counts as zero, and the job's log and attempt history get a warning.
-//
-// The option covers nested workflows but not child jobs.
-func StrictConditions() WorkflowOption { return strictConditions{} }
-
-type strictConditions struct{}
-
-func (strictConditions) workflowOption(s *settings) { s.strict = true }
-
 // as wraps an expression in a dag.OpAs.
 func as(e dag.Expr, t *dag.As) dag.Expr { return dag.Expr{Op: dag.OpAs, Of: &e, As: t} }
 
@@ -270,7 +261,7 @@ func (b *builder) markConditions() {
 				origins = newOrigins(b.steps)
 			}
 			t := *of.As // nested workflows share theirs
-			t.Written, t.Strict = origins.fromTasks(of, nil), t.Strict || b.defaults.strict
+			t.Written = origins.fromTasks(of, nil)
 			of.As = &t
 		}
 	}
@@ -323,17 +314,17 @@ func (o *origins) stepFromTasks(s *dag.Step, path []string) bool {
 	return child != nil && newOrigins(child.Steps).fromTasks(&child.Output, path)
 }
 
-// partitionType returns the type along a PartitionBy pointer into the task's input, or nil.
-func (c *taskCore) partitionType(pointer string) *dag.As {
-	if pointer == "" {
-		return nil
+// resolvePartition finds the field of PartitionBy in a task's input type. Without it, all tasks would
+// share one fairness key.
+func (s *settings) resolvePartition(in reflect.Type) {
+	s.options.PartitionAs = nil
+	if s.options.PartitionBy == "" {
+		return
 	}
-	t, err := fieldpath.Lookup(c.in, pointer)
-	if err != nil { // other submitters may send more than the type declares
-		warn.Once(slog.Default(), c.name+pointer, "fanfold: PartitionBy finds no fairness key in the task's input type",
-			"task", c.name, "declared", c.at, "pointer", pointer, "error", err)
+	var err error
+	if s.options.PartitionAs, err = fieldpath.Lookup(in, s.options.PartitionBy); err != nil {
+		s.fail("PartitionBy(%q): %w", s.options.PartitionBy, err)
 	}
-	return t
 }
 
 // anyCase returns a type under which a pointer matches names in any case, for a step whose Go type

@@ -4826,6 +4826,7 @@ type FailTask struct {
 	NoEffect         bool           `protobuf:"varint,41,opt,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"`                              // as in apiv1.Failure; from version 12
 	Returned         []uint64       `protobuf:"varint,55,rep,packed,name=returned,proto3" json:"returned,omitempty"`                                       // likewise
 	UndecodableInput *string        `protobuf:"bytes,60,opt,name=undecodable_input,json=undecodableInput,proto3,oneof" json:"undecodable_input,omitempty"` // as in apiv1.Failure; from version 12
+	RenamedField     bool           `protobuf:"varint,70,opt,name=renamed_field,json=renamedField,proto3" json:"renamed_field,omitempty"`                  // likewise
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -4998,6 +4999,13 @@ func (x *FailTask) GetUndecodableInput() string {
 		return *x.UndecodableInput
 	}
 	return ""
+}
+
+func (x *FailTask) GetRenamedField() bool {
+	if x != nil {
+		return x.RenamedField
+	}
+	return false
 }
 
 type Error struct {
@@ -8774,7 +8782,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
 	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\x12\x18\n" +
-	"\aresults\x18\x04 \x03(\fR\aresults\"\xd7\x05\n" +
+	"\aresults\x18\x04 \x03(\fR\aresults\"\xfc\x05\n" +
 	"\bFailTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
@@ -8795,7 +8803,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x0eunreachable_ms\x18( \x01(\x03R\runreachableMs\x12\x1b\n" +
 	"\tno_effect\x18) \x01(\bR\bnoEffect\x12\x1a\n" +
 	"\breturned\x187 \x03(\x04R\breturned\x120\n" +
-	"\x11undecodable_input\x18< \x01(\tH\x00R\x10undecodableInput\x88\x01\x01B\x14\n" +
+	"\x11undecodable_input\x18< \x01(\tH\x00R\x10undecodableInput\x88\x01\x01\x12#\n" +
+	"\rrenamed_field\x18F \x01(\bR\frenamedFieldB\x14\n" +
 	"\x12_undecodable_input\"\x91\x01\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +

@@ -589,6 +589,18 @@ func (m *FailTask) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.RenamedField {
+		i--
+		if m.RenamedField {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x4
+		i--
+		dAtA[i] = 0xb0
+	}
 	if m.UndecodableInput != nil {
 		i -= len(*m.UndecodableInput)
 		copy(dAtA[i:], *m.UndecodableInput)
@@ -1686,6 +1698,9 @@ func (m *FailTask) SizeVT() (n int) {
 	if m.UndecodableInput != nil {
 		l = len(*m.UndecodableInput)
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.RenamedField {
+		n += 3
 	}
 	n += len(m.unknownFields)
 	return n
@@ -4046,6 +4061,26 @@ func (m *FailTask) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 			s := string(dAtA[iNdEx:postIndex])
 			m.UndecodableInput = &s
 			iNdEx = postIndex
+		case 70:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RenamedField", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.RenamedField = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -8243,6 +8278,26 @@ func (m *FailTask) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
 			s := stringValue
 			m.UndecodableInput = &s
 			iNdEx = postIndex
+		case 70:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RenamedField", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.RenamedField = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

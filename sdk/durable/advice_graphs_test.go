@@ -63,8 +63,8 @@ type screening struct {
 
 var (
 	declaredCheck = sdk.Declare[string, screening]("check")
-	renamedCheck  = sdk.NewTask("check", func(context.Context, string) (json.RawMessage, error) {
-		return json.RawMessage(`{"IsFraud": true, "Due": "soon"}`), nil
+	retypedCheck  = sdk.NewTask("check", func(context.Context, string) (json.RawMessage, error) {
+		return json.RawMessage(`{"Fraud": "yes", "Due": "soon"}`), nil
 	})
 )
 
@@ -81,7 +81,7 @@ func TestAdvice_SaysWhenARetryWouldRejectTheSameResult(t *testing.T) {
 		hold := w.task("hold")
 		reserve := w.compensated("reserve", nil)
 		define := func(name string, build func(sdk.Ref[string]) sdk.Ref[*string]) *sdk.Workflow[string, *string] {
-			return sdk.NewWorkflow(name, build, sdk.StrictConditions())
+			return sdk.NewWorkflow(name, build)
 		}
 		plain := define("plain", func(in sdk.Ref[string]) sdk.Ref[*string] {
 			return sdk.When(isFraud(sdk.Then(in, declaredCheck)), in, hold)
@@ -96,18 +96,18 @@ func TestAdvice_SaysWhenARetryWouldRejectTheSameResult(t *testing.T) {
 		loop := sdk.NewWorkflow("loop", func(in sdk.Ref[string]) sdk.Ref[string] {
 			sdk.Again(in, isFraud(sdk.Then(in, declaredCheck)), in)
 			return in
-		}, sdk.StrictConditions())
-		w.serve(renamedCheck, plain, rechecked, mailed, loop)
+		})
+		w.serve(retypedCheck, plain, rechecked, mailed, loop)
 
-		wantFailure(w, submit(w, mailed, ""), "lacks the field")
+		wantFailure(w, submit(w, mailed, ""), "must be true or false")
 		job := submit(w, plain, "")
-		wantFailure(w, job, "lacks the field")
+		wantFailure(w, job, "must be true or false")
 		const correction = " --from hold --result check=JSON --replace --dry-run`"
 		w.wantMention("the dry run", w.retryWarnings(job.ID()), "step hold could not", job.ID()+correction)
 		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow plain --dry-run")
 		done := ask(w, apiv1connect.FanfoldClient.RetryJob, &apiv1.RetryJobRequest{Id: job.ID()})
 		w.wantMention("the retry", done.Note, "fails there again")
-		wantFailure(w, job, "lacks the field")
+		wantFailure(w, job, "must be true or false")
 
 		bulk := ask(w, apiv1connect.FanfoldClient.PreviewBulk, &apiv1.PreviewBulkRequest{
 			Operation: &apiv1.BulkOperation{Action: "RETRY", All: true},
@@ -119,12 +119,12 @@ func TestAdvice_SaysWhenARetryWouldRejectTheSameResult(t *testing.T) {
 		w.wantMention("the dry run of the fork", w.retryWarnings(fork.Id), fork.Id+correction)
 
 		looping := submit(w, loop, "")
-		wantFailure(w, looping, "lacks the field")
+		wantFailure(w, looping, "must be true or false")
 		w.wantMention("the dry run of the loop", w.retryWarnings(looping.ID()), looping.ID()+" --replace --dry-run`")
 
 		// The check follows a compensated step, so a retry gets a new result from it.
 		saga := submit(w, rechecked, "")
-		wantFailure(w, saga, "lacks the field")
+		wantFailure(w, saga, "must be true or false")
 		if got := w.retryWarnings(saga.ID()); strings.Contains(got, "fails there again") {
 			w.Errorf("the dry run of the saga warns: %s", got)
 		}
@@ -193,7 +193,7 @@ func TestAdvice_DoesNotBlameAParentForTheInputOfALaterRun(t *testing.T) {
 		saga := sdk.NewWorkflow("saga", func(in sdk.Ref[screening]) sdk.Ref[screening] {
 			return sdk.ThenJob(in, loop, sdk.After(sdk.Then(sdk.Const(in, ""), w.compensated("charge", nil))))
 		})
-		w.serve(renamedCheck, saga)
+		w.serve(retypedCheck, saga)
 		job := submit(w, saga, screening{})
 		wantFailure(w, job, "soon")
 		if got := w.retryWarnings(job.ID()); strings.Contains(got, "fails there again") {

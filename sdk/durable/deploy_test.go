@@ -194,6 +194,23 @@ func TestCheck_ReportsARenamedField(t *testing.T) {
 	})
 }
 
+func TestDeploy_ARenamedFieldHoldsTheJob(t *testing.T) {
+	inWorld(t, func(w *world) {
+		older := quote(struct{ Cents int }{Cents: 500})
+		job := w.startUnder(older)
+		newer := w.serve(quote(struct{ Amount int }{}))
+		w.send(job.ID(), 0)
+		time.Sleep(time.Second)
+		why, err := w.Client().Explain(w.ctx, job.ID())
+		w.must(err)
+		w.wantMention("the explanation", why.String(), "HELD", "Cents", "Amount")
+		w.must(newer.Stop())
+		w.serve(older)
+		_, err = job.Await(w.ctx)
+		w.must(err)
+	})
+}
+
 func TestDeploy_AnotherTimeoutHoldsNothing(t *testing.T) {
 	inWorld(t, func(w *world) {
 		waiting := func(d time.Duration) *sdk.Task[int, int] {

@@ -75,8 +75,15 @@ func executionOf(ctx context.Context, what string) *replay.Execution {
 }
 
 func decoder(ctx context.Context, what string, into any) replay.Decoder {
+	return checkingDecoder(ctx, what, into, false)
+}
+
+// checkingDecoder holds the job at a renamed field, if the document is known to be from a Go type.
+func checkingDecoder(ctx context.Context, what string, into any, fromGo bool) replay.Decoder {
 	return func(doc []byte) error {
-		replay.Of(ctx).CheckFields(what, doc, reflect.TypeOf(into).Elem())
+		if err := replay.Of(ctx).CheckFields(what, doc, reflect.TypeOf(into).Elem(), fromGo); err != nil {
+			return err
+		}
 		return sdkInternals.DecodeValue(ctx, what, doc, into)
 	}
 }

@@ -106,7 +106,7 @@ func (f *future) get(ctx context.Context) error {
 	case f.entry == nil:
 		f.err = signalError(f.signal, x.Receive(f.signal, 0, decoder(ctx, "signal", f.into)).Err)
 	default:
-		x.Get(f.entry, decoder(ctx, "result", f.into))
+		x.Get(f.entry, checkingDecoder(ctx, "result", f.into, x.CallsGo(f.entry)))
 		if f.entry.Err != nil {
 			f.err = sdkInternals.CallError(f.entry)
 		}

@@ -4,10 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"reflect"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -53,28 +51,10 @@ func stepOptions(ctx context.Context, name string, opts []sdk.AnyOption) replay.
 	return o
 }
 
-// losses has the result of lossOf, by type.
-var losses sync.Map
-
-// lossOf says why results of a type do not survive JSON, or returns "".
-func lossOf(t reflect.Type) string {
-	if known, ok := losses.Load(t); ok {
-		return known.(string)
-	}
-	loss := ""
-	if err := lossy.Check(t); err != nil {
-		loss = "the result of a step does not survive JSON: " + err.Error()
-	} else if fields := lossy.Unexported(t); len(fields) > 0 {
-		slog.Warn(`fanfold: the result of a step loses its unexported fields: export them, or tag them json:"-"`, "fields", fields)
-	}
-	losses.Store(t, loss)
-	return loss
-}
-
 func step(ctx context.Context, name string, opts replay.StepOptions, fn func(context.Context) (any, error), into any) error {
 	x, t := executionOf(ctx, "Step"), reflect.TypeOf(into).Elem()
-	if loss := lossOf(t); loss != "" {
-		x.Hazard(loss)
+	if err := lossy.Check(t); err != nil {
+		x.Hazard("the result of a step does not survive JSON: " + err.Error())
 	}
 	run := func(ctx context.Context) ([]byte, error) {
 		v, err := fn(ctx)
@@ -83,7 +63,7 @@ func step(ctx context.Context, name string, opts replay.StepOptions, fn func(con
 		}
 		return sdkInternals.EncodeValue(ctx, "result", t, v)
 	}
-	if e := x.Step(ctx, name, opts, run, decoder(ctx, "result", into)); e.Err != nil {
+	if e := x.Step(ctx, name, opts, run, checkingDecoder(ctx, "result", into, true)); e.Err != nil {
 		return stepError(name, e)
 	}
 	return nil

@@ -3,6 +3,7 @@
 package sdktest_test
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"strings"
@@ -20,7 +21,9 @@ func TestRun_FailsWithTheReason(t *testing.T) {
 		"task kit.mail has no handler": func(t *testing.T) { sdktest.Run(t, kitOuter, 0, sdktest.Fake(kitPay, attemptNumber)) },
 		"does not survive JSON": func(t *testing.T) {
 			type hidden struct{ n int }
-			sdktest.Run(t, sdk.Declare[hidden, int]("hidden"), hidden{n: 1}, sdktest.StrictTypes())
+			sdktest.Run(t, sdk.NewTask("hidden", func(_ context.Context, h hidden) (int, error) {
+				return h.n, nil
+			}), hidden{})
 		},
 		"registered twice": func(t *testing.T) {
 			sdktest.Run(t, kitPay, 0, sdktest.Register(kitPay.Bind(attemptNumber), kitPay.Bind(attemptNumber)))

@@ -30,7 +30,6 @@ type script struct {
 	plan       *plan // nil: no faults are scheduled
 	depth      int
 	skip       []string
-	strict     bool              // see StrictTypes
 	baseline   bool              // no faults are scheduled, so functions and folds are checked afterward
 	onLog      func(text string) // for the tests of this package
 	err        error
@@ -73,10 +72,6 @@ func (s *script) logf(t *testing.T, format string, args ...any) {
 // Workers runs n workers with 8 slots for each queue. The default is 1, or 2 if a worker is to lose
 // its lease.
 func Workers(n int) Option { return func(s *script) { s.workers = n } }
-
-// StrictTypes fails the test if an input or result type can lose data in JSON, as a struct without
-// exported fields does. By default, that logs a warning.
-func StrictTypes() Option { return func(s *script) { s.strict = true } }
 
 // Register adds handlers, as [sdk.Worker.Register] does. Pass the list that the production worker
 // registers, with test doubles as its dependencies.

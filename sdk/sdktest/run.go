@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,7 +13,6 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/lossy"
 	"github.com/fanfold/fanfold/sdk/internal/private"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
@@ -94,15 +91,8 @@ type result[Out any] struct {
 
 // execute runs one job, within script.enter.
 func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s *script, calls *userCalls) (r result[Out]) {
-	loss := checkTypes(unit, s)
-	if loss != nil && !s.strict {
-		if _, repeated := reportedLosses.LoadOrStore(loss.Error(), nil); !repeated {
-			t.Logf("sdktest: warning: %v", loss)
-		}
-		loss = nil
-	}
-	if err := errors.Join(s.err, loss); err != nil {
-		return result[Out]{broken: err}
+	if s.err != nil {
+		return result[Out]{broken: s.err}
 	}
 	graph, options, err := sdkInternals.Describe(unit, s.submit)
 	if err != nil {
@@ -176,25 +166,6 @@ func (p *pace) awaitZero(handlers *atomic.Int64) {
 	for began := time.Now(); handlers.Load() > 0 && time.Since(began) < p.stuckAfter; {
 		time.Sleep(max(p.poll, time.Since(began)/4))
 	}
-}
-
-// reportedLosses has the errors of checkTypes that were logged, which Explore would repeat each run.
-var reportedLosses sync.Map
-
-// checkTypes finds types that lose their data in JSON, which a worker only logs.
-func checkTypes[In, Out any](unit sdk.Submittable[In, Out], s *script) error {
-	err := cmp.Or(lossy.Check(reflect.TypeFor[In]()), lossy.Check(reflect.TypeFor[Out]()))
-	if err != nil {
-		return fmt.Errorf("%s has a type that does not survive JSON: %w", unit.Name(), err)
-	}
-	for _, u := range append(s.registrables(unit), unit) {
-		for _, task := range sdkInternals.Tasks(u) {
-			if task.Lossy != nil {
-				return fmt.Errorf("task %s has a type that does not survive JSON: %w", task.Name, task.Lossy)
-			}
-		}
-	}
-	return nil
 }
 
 // harness is the cluster and the workers of one run.

@@ -174,13 +174,9 @@ func TestDefaults_HoldForASubmitterThatOnlyKnowsTheName(t *testing.T) {
 			seen <- fmt.Sprint(sdk.Info(ctx).Queue, " ", !sdk.Info(ctx).Deadline.IsZero())
 			return 0, errors.New("no")
 		}, sdk.Queue("mail"), sdk.NoRetry(), sdk.Timeout(time.Minute))
-		c, log := sdktest.NewCluster(t, 1), new(workerLog)
-		c.StartWorker(sdk.WorkerConfig{Logger: log.logger()}, mail)
-		c.StartWorker(sdk.WorkerConfig{AllQueues: true, Logger: log.logger()}, mail)
+		c := sdktest.NewCluster(t, 1)
+		c.StartWorker(sdk.WorkerConfig{}, mail)
 		time.Sleep(time.Second)
-		if n := log.count("does not serve the queue"); n != 1 {
-			t.Errorf("%d warnings about queues", n)
-		}
 		byName := sdk.Declare[int, int]("mail")
 		inner := sdk.NewWorkflow("inner", func(in sdk.Ref[int]) sdk.Ref[int] { return sdk.Then(in, byName) })
 		outer := sdk.NewWorkflow("outer", func(in sdk.Ref[int]) sdk.Ref[int] { return sdk.ThenJob(in, inner) })

@@ -59,6 +59,7 @@ type Session struct {
 	counted bool // as live, in the health of its pools
 	listed  bool // temporary mark of markedSharedPools
 	kindIDs map[uint32]bool
+	types   map[uint32]string // fingerprints, by kind
 	names   *Registry
 	leases  map[record.Fence]*Lease
 }
@@ -81,6 +82,9 @@ func (s *Session) Resting() bool { return !s.Live() || s.host.Closed() }
 
 // OffersKind reports whether the worker has registered a task kind, regardless of version.
 func (s *Session) OffersKind(kind uint32) bool { return s.kindIDs[kind] }
+
+// TypesOf returns the fingerprint of the worker's Go types for a task kind, or "" if it has none.
+func (s *Session) TypesOf(kind uint32) string { return s.types[kind] }
 
 // RulesLabel is the label by which a Go worker says that it knows job.Step.V12Rules. Unlike a field
 // of its own, a label is also stored for a session that was opened before the upgrade.
@@ -192,6 +196,7 @@ func (d *Dispatcher) AddSession(c *fsmpb.OpenSession) *Session {
 // dispatch.
 func (d *Dispatcher) attach(s *Session) {
 	s.kindIDs = make(map[uint32]bool, len(s.Kinds))
+	s.types = make(map[uint32]string, len(s.Kinds))
 	s.leases = make(map[record.Fence]*Lease)
 	s.names = d.names
 	for _, k := range s.Kinds {
@@ -201,6 +206,7 @@ func (d *Dispatcher) attach(s *Session) {
 			kd.older++
 		}
 		s.kindIDs[kd.ID] = true
+		s.types[kd.ID] = k.Types
 	}
 	for _, g := range s.Slots {
 		q := d.names.Queues[g.Queue]

@@ -78,6 +78,9 @@ type Step struct {
 	// LacksDefaults is set until the step's first lease if no worker had announced its task when the job
 	// was created. It is false before meta.VersionLateDefaults.
 	LacksDefaults bool
+	// OtherTypes says that the step, or one that it reads, was granted to a worker whose Go types are not
+	// those of the graph. It is false before meta.VersionRenamedFields.
+	OtherTypes bool
 }
 
 // Ref returns the reference to a step, which for a plain step is also that to its task.

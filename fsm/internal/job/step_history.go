@@ -44,6 +44,7 @@ const (
 
 // The history shares a varint with Step.Waiting, which has the low 20 bits.
 const (
+	otherTypesBit    = 1 << 22
 	lacksDefaultsBit = 1 << 21
 	v12RulesBit      = 1 << 20
 	outcomeMarks     = MarkRejected | MarkMayHaveActed
@@ -71,6 +72,9 @@ func (s *Step) encodeWaiting(e *record.Encoder) {
 	if s.LacksDefaults {
 		n |= lacksDefaultsBit
 	}
+	if s.OtherTypes {
+		n |= otherTypesBit
+	}
 	if s.Place.Exists() {
 		e.Uint(n | placeBit)
 		s.Place.encode(e)
@@ -90,7 +94,8 @@ func (s *Step) decodeWaiting(d *record.Decoder) {
 	}
 	s.V12Rules = n&v12RulesBit != 0
 	s.LacksDefaults = n&lacksDefaultsBit != 0
-	n &^= v12RulesBit | lacksDefaultsBit
+	s.OtherTypes = n&otherTypesBit != 0
+	n &^= v12RulesBit | lacksDefaultsBit | otherTypesBit
 	marks := StepMarks(uint8(n >> marksShift))
 	marks |= StepMarks(n>>outcomeShift) & outcomeMarks
 	n &^= uint64(outcomeMarks) << outcomeShift

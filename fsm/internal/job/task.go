@@ -260,3 +260,6 @@ func (j *Job) CrashLimit(ref record.TaskRef) uint32 { return j.Plan.Steps[ref.St
 
 // AtMostOnce reports whether a task must not start again after an interruption.
 func (j *Job) AtMostOnce(ref record.TaskRef) bool { return j.Plan.Steps[ref.Step].Opts.AtMostOnce }
+
+// RenamedField is the type of the error of a task that waits for a worker whose input type fits.
+const RenamedField = "fanfold.RenamedField"

@@ -38,7 +38,7 @@ func GrantOf(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) txn.Grant 
 		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: sp.Open, Undone: j.TimesUndone(t, ref.Step, sp.Step),
 		MayOverlap: mayOverlap(t, j, ref.Step, sp.Queue, sp.KindOf(ref)), AtMostOnce: sp.Opts.AtMostOnce, MaxAttempts: sp.Retry.MaxAttempts,
 		V12Rules: j.Steps[ref.Step].V12Rules, Paired: j.Plan.Steps[ref.Step].Step.Undo != nil,
-		TickZone: j.Opts.GetTickZone(),
+		TickZone: j.Opts.GetTickZone(), OtherTypes: j.Steps[ref.Step].OtherTypes,
 	}
 }
 

@@ -182,6 +182,9 @@ const (
 
 	VersionSetAside   = Version12 // a signal that does not decode is set aside, and its wait goes on
 	VersionLinksClose = Version12 // a link that sends a signal closes when its wait ends
+
+	VersionRenamedFields = Version12 // job.Step.OtherTypes and FailTask.renamed_field
+	VersionTestedFields  = Version12 // a result that lacks a field that a condition tests is an error
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later

@@ -2,7 +2,9 @@ package payload
 
 import (
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
@@ -20,12 +22,16 @@ func ConditionHolds(t *txn.Tx, j *job.Job, c *dag.Condition) (bool, error) {
 	return Evaluate(t, j, c)
 }
 
-// Evaluate evaluates a condition on the job's current values, and reports a field that it finds
-// missing from a task's result. Only graphs of VersionTypedValues can say that one is.
+// Evaluate evaluates a condition on the job's current values. A field that is missing from a task's
+// result is an error, although worker.CompleteTask lets few such results pass. Before
+// VersionTestedFields it counts as zero, with a warning.
 func Evaluate(t *txn.Tx, j *job.Job, c *dag.Condition) (bool, error) {
 	holds, missing, err := c.Evaluate(t.SourceFor(j, t))
 	if missing == "" {
 		return holds, err
+	}
+	if err == nil && t.Since(meta.VersionTestedFields) {
+		return false, portable.Errorf("the result lacks the field %.80q, which its Go type always writes", missing)
 	}
 	step := dag.NoStep // of several branches, the one that ran
 	c.Of.Sources(nil, func(source *dag.Expr, _ []string) {

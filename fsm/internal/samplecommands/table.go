@@ -261,6 +261,7 @@ var Table = []Row{
 	{Golden: &fsmpb.FailTask{Session: 9, Fence: fence, Task: task, UnreachableMs: 20_000}},
 	{Golden: &fsmpb.FailTask{
 		Session: 1, NoEffect: true, Returned: []uint64{2}, UndecodableInput: new("m"), Error: &fsmpb.Error{Chain: id},
+		RenamedField: true,
 	}},
 	{Golden: &fsmpb.WriteJournal{
 		Session: 1, Spent: []uint64{2}, Commit: 3, Final: []uint64{4}, UndecodableSignal: "e",

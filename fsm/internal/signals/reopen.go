@@ -47,14 +47,8 @@ func InputFailed(t *txn.Tx, c *fsmpb.FailTask) (a txn.Answer, handled bool) {
 	if lease.ContinueWithOtherAttempt(t, j, ref, tk, fence) {
 		return a, true
 	}
-	if j.Plan.Steps[ref.Step].Plain() {
-		t.MarkStep(j, ref.Step, job.MarkRejected)
-	}
 	result := job.DecodeResult(j.ResultOf(t, j.Ref(waits[0])))
-	tk.FirstLeaseMS = 0 // its retry deadline has not begun
-	lease.DecrementLeased(t, j, ref)
-	lease.EnterRetry(t, j, ref, tk, t.Now+min(max(t.Now-result.By.Ended, minPostponeMS), maxPostponeMS))
-	t.MarkChanged(j)
+	worker.Postpone(t, j, ref, tk, min(max(t.Now-result.By.Ended, minPostponeMS), maxPostponeMS))
 	// A blob's ID is derived from its step, which so cannot store a second one.
 	if len(waits) == 1 && result.Value.Blob == nil && mayReopen(t, j, waits[0]) {
 		reopen(t, j, waits[0], Undecoded{Reason: failure.Message, Reader: ref.Step})

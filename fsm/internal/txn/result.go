@@ -126,6 +126,7 @@ type Grant struct {
 	AtMostOnce bool // see dag.Options.AtMostOnce
 	V12Rules   bool // see job.Step.V12Rules
 	Paired     bool // the task has a compensation
+	OtherTypes bool // see job.Step.OtherTypes
 
 	MaxAttempts uint32 // of the retry policy
 	// Journal is set for a durable function that has one.

@@ -33,10 +33,14 @@ func (x *explainer) retryReason(ref record.TaskRef, tk *job.Task) Reason {
 		return r
 	}
 	r.Worker, r.SinceMS = a.Worker, x.v.State.Shown(a.Ended)
-	switch a.Why {
-	case job.EndWorkerLost:
+	switch {
+	case a.Err.GetType() == job.RenamedField:
+		r.Subcode = subcode.AttemptFailed // so that a waiting client logs it
+		r.Text = "waiting, without using an attempt, for a worker whose input type fits: on worker " + a.Worker +
+			", " + a.Err.GetMessage()
+	case a.Why == job.EndWorkerLost:
 		r.Text = "its worker " + a.Worker + " was lost; waiting to run again"
-	case job.EndReleased:
+	case a.Why == job.EndReleased:
 		r.Text = awaitsWorkerText(x.kindOf(ref))
 		if tk.Unreachable > 0 {
 			r.Text = "its worker " + a.Worker + " could not reach a service" + x.lastError(ref)

@@ -89,6 +89,6 @@ func (v View) grant(session uint64, f record.Fence, l *dispatch.Lease, queue str
 		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: g.Decides(dag.StepID(l.Ref.Step)),
 		Undone: j.TimesUndone(v.Disk, l.Ref.Step, s), AtMostOnce: s.Options.AtMostOnce,
 		V12Rules: j.Steps[l.Ref.Step].V12Rules, Paired: s.Undo != nil, TickZone: j.Opts.GetTickZone(),
-		MayOverlap: !limited && v.mayOverlap(j, g, l.Ref.Step),
+		MayOverlap: !limited && v.mayOverlap(j, g, l.Ref.Step), OtherTypes: j.Steps[l.Ref.Step].OtherTypes,
 	}
 }

@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
@@ -43,6 +45,9 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 		// Keep the lease: the worker still has to report an outcome that can be stored.
 		return txn.Answer{Refusal: r}
 	}
+	if failure := lackedField(t, j, ref, v); failure != nil {
+		return FailTask(t, &fsmpb.FailTask{Session: c.Session, Fence: c.Fence, Task: c.Task, Error: failure})
+	}
 	if replies {
 		t.Env.Hooks.Reply(t, j, c.Replies)
 	}
@@ -72,6 +77,21 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 		workflow.ShardDone(t, j, ref)
 	}
 	return txn.Answer{Job: j.ID, State: j.State}
+}
+
+// lackedField returns the error of a result that lacks a field that a condition tests. Once stored,
+// it would fail the job, and again after each retry. Another attempt can get a worker that has the field.
+func lackedField(t *txn.Tx, j *job.Job, ref record.TaskRef, result job.Value) *fsmpb.Error {
+	if !t.Since(meta.VersionTestedFields) {
+		return nil
+	}
+	field, reads := j.Plan.Graph.LackedField(dag.StepID(ref.Step), result.Inline)
+	t.Spend(reads * len(result.Inline) / txn.WriteBytesPerCost)
+	if field == "" {
+		return nil
+	}
+	return &fsmpb.Error{Type: "fanfold.MissingField", Message: portable.Sprintf("the result lacks the field %.80q, "+
+		"which a condition tests: if it was renamed, run a worker that still writes the old name", field)}
 }
 
 // answerLateResult answers a result whose lease has ended: as Duplicate if the same attempt has

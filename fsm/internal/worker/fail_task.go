@@ -56,6 +56,10 @@ func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, policy *dag.Retry, catch func(*fs
 		countProcessCrash(t, j, ref, tk, s, fence, l, TruncateError(t, c.Error))
 		return txn.Answer{Job: j.ID, State: j.State, Dead: t.Env.State.Dead > dead}
 	}
+	if c.RenamedField && t.Since(meta.VersionRenamedFields) {
+		awaitFittingWorker(t, j, tk, s, fence, l, c)
+		return txn.Answer{Job: j.ID, State: j.State}
+	}
 	after := min(c.RetryAfterMs, dag.MaxDurationMS) // the sum must not overflow
 	if waitsPastDeadline(t, j, ref, tk, c) {
 		uncertaineffect.Stopped(t, j, ref, tk)

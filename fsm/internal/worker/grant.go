@@ -152,6 +152,7 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head headcache.Item, 
 	stream.AttemptStarts(t, j, ref)
 	lease.Create(t, j, ref, tk, job.AttemptOwner{Session: tk.Session, Fence: tk.Fence}, g, from.Partition())
 	lease.WatchForSlowItems(t, j, ref.Step)
+	noteTypes(t, j, ref, g.Session)
 	gr := lease.GrantOf(t, j, ref, tk)
 	gr.Input = input
 	gr.Large = input == nil && created
@@ -258,6 +259,7 @@ func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head headcache.Item, g
 	t.Env.AddRange(x)
 	t.NewRanges = append(t.NewRanges, x)
 
+	noteTypes(t, j, x.Ref, g.Session)
 	gr := lease.GrantOf(t, j, x.Ref, x.Task(0))
 	gr.Input, gr.Items = inputs[0], inputs[1:]
 	t.Result.Grants = append(t.Result.Grants, gr)

@@ -107,6 +107,7 @@ func speculateItem(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool
 	tk.Speculative = job.AttemptOwner{Session: g.Session.ID, Fence: lease.NextFence(t)}
 	t.MarkTask(j, ref, tk)
 	lease.Create(t, j, ref, tk, tk.Speculative, g, t.Env.PartitionByID(tk.Part))
+	noteTypes(t, j, ref, g.Session)
 	gr := lease.GrantOf(t, j, ref, tk)
 	gr.Session, gr.Fence = tk.Speculative.Session, tk.Speculative.Fence
 	t.Result.Grants = append(t.Result.Grants, gr)

@@ -4000,8 +4000,11 @@ type Failure struct {
 	// does not, or "" if that is unknown. If it comes from a signal, the job does not fail. From cluster
 	// version 12.
 	UndecodableInput *string `protobuf:"bytes,60,opt,name=undecodable_input,json=undecodableInput,proto3,oneof" json:"undecodable_input,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// With Assignment.other_types: the handler was not called, because its input type seems to have renamed
+	// a field. The task waits for another worker, without using an attempt. From cluster version 12.
+	RenamedField  bool `protobuf:"varint,70,opt,name=renamed_field,json=renamedField,proto3" json:"renamed_field,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Failure) Reset() {
@@ -4144,6 +4147,13 @@ func (x *Failure) GetUndecodableInput() string {
 		return *x.UndecodableInput
 	}
 	return ""
+}
+
+func (x *Failure) GetRenamedField() bool {
+	if x != nil {
+		return x.RenamedField
+	}
+	return false
 }
 
 type WorkResponse struct {
@@ -4403,8 +4413,10 @@ type Assignment struct {
 	MaxAttempts uint32   `protobuf:"varint,15,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"` // of the task's retry policy; 0 from nodes before 0.5
 	// The task follows the Go SDK's rules of cluster version 12 for sub-steps and functions. See
 	// docs/formats.md.
-	V12Rules      bool `protobuf:"varint,57,opt,name=v12_rules,json=v12Rules,proto3" json:"v12_rules,omitempty"`
-	Paired        bool `protobuf:"varint,59,opt,name=paired,proto3" json:"paired,omitempty"` // the task has a compensation
+	V12Rules bool `protobuf:"varint,57,opt,name=v12_rules,json=v12Rules,proto3" json:"v12_rules,omitempty"`
+	Paired   bool `protobuf:"varint,59,opt,name=paired,proto3" json:"paired,omitempty"` // the task has a compensation
+	// The input may have been written for another Go type than this worker's. From cluster version 12.
+	OtherTypes    bool `protobuf:"varint,70,opt,name=other_types,json=otherTypes,proto3" json:"other_types,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4638,6 +4650,13 @@ func (x *Assignment) GetV12Rules() bool {
 func (x *Assignment) GetPaired() bool {
 	if x != nil {
 		return x.Paired
+	}
+	return false
+}
+
+func (x *Assignment) GetOtherTypes() bool {
+	if x != nil {
+		return x.OtherTypes
 	}
 	return false
 }
@@ -6000,7 +6019,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\areplies\x18F \x03(\v2\x11.fanfold.v1.ReplyR\areplies\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05items\x12-\n" +
 	"\x05begun\x18\b \x01(\v2\x17.fanfold.v1.JournalStepR\x05begunB\t\n" +
-	"\aoutcome\"\xad\x04\n" +
+	"\aoutcome\"\xd2\x04\n" +
 	"\aFailure\x12+\n" +
 	"\x05error\x18\x01 \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12\x1c\n" +
 	"\tpermanent\x18\x02 \x01(\bR\tpermanent\x12$\n" +
@@ -6017,7 +6036,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0eunreachable_ms\x18( \x01(\x03R\runreachableMs\x12\x1b\n" +
 	"\tno_effect\x18) \x01(\bR\bnoEffect\x12\x1a\n" +
 	"\breturned\x186 \x03(\x04R\breturned\x120\n" +
-	"\x11undecodable_input\x18< \x01(\tH\x00R\x10undecodableInput\x88\x01\x01B\x14\n" +
+	"\x11undecodable_input\x18< \x01(\tH\x00R\x10undecodableInput\x88\x01\x01\x12#\n" +
+	"\rrenamed_field\x18F \x01(\bR\frenamedFieldB\x14\n" +
 	"\x12_undecodable_input\"\x91\x02\n" +
 	"\fWorkResponse\x12-\n" +
 	"\awelcome\x18\x01 \x01(\v2\x13.fanfold.v1.WelcomeR\awelcome\x128\n" +
@@ -6037,7 +6057,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\rmarks_overlap\x18\x15 \x01(\bR\fmarksOverlap\x12\x1a\n" +
 	"\bjournals\x18\x16 \x01(\bR\bjournals\x12+\n" +
 	"\x11unstarted_reports\x18\x17 \x01(\bR\x10unstartedReports\x12\x1c\n" +
-	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\xb8\a\n" +
+	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\xd9\a\n" +
 	"\n" +
 	"Assignment\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
@@ -6072,7 +6092,9 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05items\x18Z \x03(\fR\x05items\x12!\n" +
 	"\fmax_attempts\x18\x0f \x01(\rR\vmaxAttempts\x12\x1b\n" +
 	"\tv12_rules\x189 \x01(\bR\bv12Rules\x12\x16\n" +
-	"\x06paired\x18; \x01(\bR\x06paired\x1a:\n" +
+	"\x06paired\x18; \x01(\bR\x06paired\x12\x1f\n" +
+	"\vother_types\x18F \x01(\bR\n" +
+	"otherTypes\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc9\x01\n" +

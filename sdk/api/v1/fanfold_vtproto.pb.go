@@ -1413,6 +1413,18 @@ func (m *Failure) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.RenamedField {
+		i--
+		if m.RenamedField {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x4
+		i--
+		dAtA[i] = 0xb0
+	}
 	if m.UndecodableInput != nil {
 		i -= len(*m.UndecodableInput)
 		copy(dAtA[i:], *m.UndecodableInput)
@@ -1838,6 +1850,18 @@ func (m *Assignment) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 			i--
 			dAtA[i] = 0xd2
 		}
+	}
+	if m.OtherTypes {
+		i--
+		if m.OtherTypes {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x4
+		i--
+		dAtA[i] = 0xb0
 	}
 	if m.Paired {
 		i--
@@ -3221,6 +3245,9 @@ func (m *Failure) SizeVT() (n int) {
 		l = len(*m.UndecodableInput)
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.RenamedField {
+		n += 3
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3414,6 +3441,9 @@ func (m *Assignment) SizeVT() (n int) {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Paired {
+		n += 3
+	}
+	if m.OtherTypes {
 		n += 3
 	}
 	if len(m.Items) > 0 {
@@ -7583,6 +7613,26 @@ func (m *Failure) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 			s := string(dAtA[iNdEx:postIndex])
 			m.UndecodableInput = &s
 			iNdEx = postIndex
+		case 70:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RenamedField", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.RenamedField = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -8992,6 +9042,26 @@ func (m *Assignment) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				}
 			}
 			m.Paired = bool(v != 0)
+		case 70:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field OtherTypes", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.OtherTypes = bool(v != 0)
 		case 90:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Items", wireType)

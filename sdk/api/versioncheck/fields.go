@@ -58,6 +58,10 @@ var Fields = NewTable(
 		Feature: "a worker that sends it has seen the version",
 	},
 	Row{
+		Fields: []string{"Failure.renamed_field"}, Since: 12, Before: Pass,
+		Feature: "a worker that sends it has seen the version",
+	},
+	Row{
 		Fields: []string{"Failure.undecodable_input"}, Since: 12, Before: Pass,
 		Feature: "the error is permanent too",
 	},

@@ -8,11 +8,12 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/fanfold/fanfold/sdk/internal/lossy"
 	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 // Marshal encodes v, whose static type is t. A nil slice becomes [] instead of null, so that a task
-// that found nothing still returns a list.
+// that found nothing still returns a list. A value that the encoding would damage is an error.
 func Marshal(t reflect.Type, v any) ([]byte, error) {
 	if t != nil && t.Kind() == reflect.Slice && reflect.ValueOf(v).IsNil() && !IsBytes(t) && !EncodesItself(t) {
 		return []byte("[]"), nil
@@ -22,7 +23,11 @@ func Marshal(t reflect.Type, v any) ([]byte, error) {
 			return doc, nil
 		}
 	}
-	return Encode(v)
+	doc, err := Encode(v)
+	if err != nil {
+		return nil, err
+	}
+	return doc, lossy.Value(v)
 }
 
 // quotePlain encodes a string in which encoding/json would escape nothing, and returns nil for some

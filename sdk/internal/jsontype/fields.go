@@ -22,6 +22,8 @@ type Field struct {
 	// shapeless is set by the tag fanfold:"shapeless", for a field that a type of the SDK has
 	// gained since fingerprints of that type were stored.
 	shapeless bool
+	// foreign is set by the tag fanfold:"foreign", for a value that no Go type has written.
+	foreign bool
 }
 
 // Matches reports whether encoding/json would decode a member into the field, if no other field has
@@ -79,6 +81,7 @@ func fieldsOf(t reflect.Type, rules structfield.Rules) (fields []Field) {
 			Quoted:    f.JSON.Has("string") && quotable(f.Type),
 			Optional:  omitsEmpty || f.JSON.Has("omitzero"),
 			shapeless: f.Tag.Get("fanfold") == "shapeless",
+			foreign:   f.Tag.Get("fanfold") == "foreign",
 		})
 	}
 	return fields

@@ -2,7 +2,8 @@
 //
 // [Shape] describes a type's JSON form, and [Fingerprint] hashes the shapes of a task. Fingerprints
 // are stored in graphs, so the shape of a type must never change. [Marshal] and [Unmarshal] are
-// encoding/json with two differences: a nil list is empty, and large numbers keep their digits.
+// encoding/json with three differences: a nil list is empty, large numbers keep their digits, and
+// nothing is lost in silence.
 package jsontype
 
 import (

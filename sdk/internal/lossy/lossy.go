@@ -1,4 +1,4 @@
-// Package lossy finds Go types whose values do not survive a round trip through encoding/json.
+// Package lossy finds Go types and values that do not survive a round trip through encoding/json.
 package lossy
 
 import (
@@ -14,25 +14,38 @@ import (
 // Check reports why values of t lose their data in JSON, or cannot be decoded from it. It returns
 // nil if it finds no reason. A struct with some exported fields passes: its unexported ones may be
 // deliberate, and [Unexported] lists them.
-func Check(t reflect.Type) error {
-	if _, ok := passed.Load(t); ok {
+func Check(t reflect.Type) error { return checker{}.run(t) }
+
+// Certain is like [Check], but leaves the fields that may be nil to [Value]. A url.URL, for example,
+// loses nothing unless it has credentials.
+func Certain(t reflect.Type) error { return checker{skipsNilable: true}.run(t) }
+
+type checker struct {
+	skipsNilable bool
+	seen         map[reflect.Type]bool
+}
+
+// passed has the types that were accepted, because declaring tasks delays a program's start.
+var passed sync.Map
+
+func (c checker) run(t reflect.Type) error {
+	key := [2]any{t, c.skipsNilable}
+	if _, ok := passed.Load(key); ok {
 		return nil
 	}
-	err := check(t, t.String(), map[reflect.Type]bool{})
+	c.seen = map[reflect.Type]bool{}
+	err := c.check(t, t.String())
 	if err == nil {
-		passed.Store(t, nil)
+		passed.Store(key, nil)
 	}
 	return err
 }
 
-// passed has the types that Check has accepted, because declaring tasks delays a program's start.
-var passed sync.Map
-
-func check(t reflect.Type, path string, seen map[reflect.Type]bool) error {
-	if seen[t] {
+func (c checker) check(t reflect.Type, path string) error {
+	if c.seen[t] {
 		return nil
 	}
-	seen[t] = true
+	c.seen[t] = true
 	if decodes := has[json.Unmarshaler](t) || has[encoding.TextUnmarshaler](t); decodes {
 		if has[json.Marshaler](t) || has[encoding.TextMarshaler](t) {
 			return nil
@@ -45,14 +58,14 @@ func check(t reflect.Type, path string, seen map[reflect.Type]bool) error {
 	}
 	switch t.Kind() {
 	case reflect.Pointer:
-		return check(t.Elem(), path, seen)
+		return c.check(t.Elem(), path)
 	case reflect.Slice, reflect.Array:
-		return check(t.Elem(), path+"[]", seen)
+		return c.check(t.Elem(), path+"[]")
 	case reflect.Map:
 		if !validKey(t.Key()) {
 			return fmt.Errorf("%s has keys of type %v, which JSON cannot represent: use strings or integers", path, t.Key())
 		}
-		return check(t.Elem(), path+"[]", seen)
+		return c.check(t.Elem(), path+"[]")
 	case reflect.Interface:
 		if t.NumMethod() > 0 {
 			return fmt.Errorf("%s is the interface %v, into which JSON cannot be decoded: use a concrete type", path, t)
@@ -61,29 +74,34 @@ func check(t reflect.Type, path string, seen map[reflect.Type]bool) error {
 		if hidesAll(t) {
 			return fmt.Errorf("%s is encoded as {}, because %v exports none of its fields", path, t)
 		}
-		return checkFields(t, path, seen)
+		return c.checkFields(t, path)
 	}
 	return nil
 }
 
-func checkFields(t reflect.Type, path string, seen map[reflect.Type]bool) error {
+func (c checker) checkFields(t reflect.Type, path string) error {
 	for f := range t.Fields() {
 		var err error
 		switch inner := embedded(f); {
-		case structfield.IsSkipped(f):
+		case structfield.IsSkipped(f), c.skipsNilable && isNilable(f.Type):
 		case inner != nil: // an embedded mutex, for example, is not data
-			if !seen[inner] && !hidesAll(inner) {
-				seen[inner] = true
-				err = checkFields(inner, path, seen)
+			if !c.seen[inner] && !hidesAll(inner) {
+				c.seen[inner] = true
+				err = c.checkFields(inner, path)
 			}
 		case f.IsExported():
-			err = check(f.Type, path+"."+f.Name, seen)
+			err = c.check(f.Type, path+"."+f.Name)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func isNilable(t reflect.Type) bool {
+	k := t.Kind()
+	return k == reflect.Pointer || k == reflect.Interface || k == reflect.Slice || k == reflect.Map
 }
 
 // hidesAll reports whether a struct has unexported data and no field that JSON would carry.
@@ -105,7 +123,7 @@ func countFields(t reflect.Type, seen map[reflect.Type]bool) (exported, hidden i
 			exported, hidden = exported+e, hidden+h
 		case f.IsExported():
 			exported++
-		case f.Type.Size() > 0:
+		case HoldsData(t, f):
 			hidden++
 		}
 	}

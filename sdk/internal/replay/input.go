@@ -39,7 +39,7 @@ func (x *Execution) checkInput(e *Entry, in *Input) {
 		x.mismatch(e.kind, e, wording.OtherInput+", which is no longer available")
 	}
 	if e.kind == kindCompensation || !e.finished { // a task has yet to read it
-		x.CheckFields("input of "+e.name, recorded, in.Type)
+		_ = x.CheckFields("input of "+e.name, recorded, in.Type, false) // only for a dry run
 	}
 	x.compareInput(e, recorded, in)
 }

@@ -2,80 +2,37 @@ package replay
 
 import (
 	"fmt"
-	"maps"
 	"reflect"
-	"slices"
-	"strings"
 
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
-// CheckFields makes a dry run report a stored document whose type seems to have renamed a field. It would
-// decode without an error, and without that value. what names the document.
-func (x *Execution) CheckFields(what string, doc []byte, t reflect.Type) {
-	if x.dry == nil || t == nil {
-		return
+// CheckFields looks for a renamed field in a stored document, which what names. A dry run reports it.
+// A real run gets an error that must hold the job, but only if the document is fromGo: other senders
+// add and omit members all the time.
+func (x *Execution) CheckFields(what string, doc []byte, t reflect.Type, fromGo bool) error {
+	isDry := x.dry != nil
+	if t == nil || (!isDry && !(fromGo && x.strict)) {
+		return nil
 	}
-	v, _ := parse(doc)
-	if loss := renamedField(v, t); loss != "" {
-		x.dry.Loss.CompareAndSwap(nil, &HeldError{x.reached.Load(), fmt.Errorf("the recorded %s %s", what, loss)})
+	rename := jsontype.FindRename(doc, t, isDry)
+	if rename == nil {
+		return nil
 	}
+	err := fmt.Errorf("the recorded %s %s", what, rename.Describe(!isDry && x.host().HasCodec()))
+	if isDry {
+		x.dry.Loss.CompareAndSwap(nil, &HeldError{x.reached.Load(), err})
+		return nil
+	}
+	return err
 }
 
-// CheckResult is CheckFields for a call that may have finished long before the function reads its result.
+// CheckResult makes a dry run check a call that may have finished long before the function reads its result.
 func (x *Execution) CheckResult(call *Entry, t reflect.Type) {
 	if x.dry != nil && call.value != nil {
-		x.CheckFields("result of "+call.name, call.value, t)
+		_ = x.CheckFields("result of "+call.name, call.value, t, false)
 	}
 }
 
-// renamedField describes the first object in a decoded document that has a value for which its type has
-// no field, and lacks a field of that type. Either alone is a removal or an addition, and harmless.
-func renamedField(v any, t reflect.Type) (loss string) {
-	if jsontype.DecodesItself(t) {
-		return ""
-	}
-	object, _ := v.(map[string]any)
-	items, _ := v.([]any)
-	switch t.Kind() {
-	case reflect.Pointer:
-		return renamedField(v, t.Elem())
-	case reflect.Struct:
-		return renamedInStruct(object, t)
-	case reflect.Map:
-		for _, key := range slices.Sorted(maps.Keys(object)) {
-			items = append(items, object[key])
-		}
-	case reflect.Slice, reflect.Array:
-	default:
-		return ""
-	}
-	for _, item := range items {
-		if loss = renamedField(item, t.Elem()); loss != "" {
-			break
-		}
-	}
-	return loss
-}
-
-func renamedInStruct(object map[string]any, t reflect.Type) string {
-	unread := slices.Sorted(maps.Keys(object))
-	var missing []string
-	for _, field := range jsontype.Members(t) {
-		at := slices.IndexFunc(unread, field.Matches)
-		if at < 0 {
-			missing = append(missing, field.Name)
-			continue
-		}
-		if loss := renamedField(object[unread[at]], field.Type); loss != "" {
-			return loss
-		}
-		unread = slices.Delete(unread, at, at+1)
-	}
-	lost := slices.IndexFunc(unread, func(key string) bool { return !dropZeros(object[key]) })
-	if lost < 0 || len(missing) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("has a value for %.80q, which %v lacks, and none for %s: if the field was renamed, "+
-		"keep its old name in a json tag", unread[lost], t, strings.Join(missing, ", "))
-}
+// CallsGo reports whether a call is known to run a Go handler, because this worker has one for it.
+func (x *Execution) CallsGo(call *Entry) bool { return x.dry == nil && x.host().HasTask(call.name) }

@@ -39,6 +39,8 @@ type Host interface {
 	Store(doc []byte) (*apiv1.Value, error)
 	// HasCodec reports whether values must be hidden from the cluster.
 	HasCodec() bool
+	// HasTask reports whether the worker has a handler for a task.
+	HasTask(name string) bool
 	// Unseal reverses the codec.
 	Unseal(doc []byte) ([]byte, error)
 	// Describe converts an error of the application, and Panicked a recovered value.

@@ -126,6 +126,11 @@ func (a *Attempt) Strict() bool {
 
 func (f *functionAttempt) HasCodec() bool { return f.session.client.HasCodec() }
 
+func (f *functionAttempt) HasTask(name string) bool { return f.session.worker.Tasks[name] != nil }
+
+// HasOtherTypes reports whether the input may have been written for another Go type than the task's.
+func (a *Attempt) HasOtherTypes() bool { return a.msg.OtherTypes }
+
 func (f *functionAttempt) ClusterVersion() uint32 { return f.session.clusterVersion.Load() }
 
 func (f *functionAttempt) Warn(text string, deviation bool) {

@@ -104,6 +104,7 @@ func (b *itemBatch) attempt(i int) *Attempt {
 	o.msg.Undone = m.Undone
 	o.msg.V12Rules = m.V12Rules
 	o.msg.Paired = m.Paired
+	o.msg.OtherTypes = m.OtherTypes
 	o.msg.Outcome = m.Outcome
 	a := &o.Attempt
 	o.in = itemContext{b.owner.ctx, a}

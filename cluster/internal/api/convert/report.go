@@ -81,6 +81,7 @@ func (o *reportMessages) fill(session uint64, r *apiv1.Report) *fsm.Refusal {
 			Begun:         parseBegunStep(r.GetBegun()),
 			HeldAt:        f.GetHeldAt(),
 			NoEffect:      f.GetNoEffect(),
+			RenamedField:  f.GetRenamedField(),
 			Returned:      f.GetReturned()[:min(len(f.GetReturned()), fsm.MaxJournalRecords)],
 			RetryAfterMs:  min(max(0, f.GetRetryAfterMs()), DurationMaxMS),
 			RateLimitedMs: min(max(0, f.GetRateLimitedMs()), DurationMaxMS),

@@ -171,6 +171,7 @@ func (a *AssignmentBuffer) Fill(g *fsm.Grant, input []byte, large bool) *apiv1.A
 	m.TickZone = g.TickZone
 	m.V12Rules = g.V12Rules
 	m.Paired = g.Paired
+	m.OtherTypes = g.OtherTypes
 	m.Headers = g.Headers
 	m.Items = g.Items
 	return m
