@@ -8,6 +8,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"log/slog"
@@ -58,11 +59,10 @@ func (a *App) Install(root *cobra.Command) {
 	// This fails only if the flag already has a completion.
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
-		if err := checkSecretFlags(cmd); err != nil {
+		if err := cmp.Or(rejectEmptyFlags(cmd), checkSecretFlags(cmd)); err != nil {
 			return err
 		}
 		a.Target.shunsSecret = shunsSecret(cmd)
-		a.warnOfEmptyFlags(cmd)
 		return output.Format(a.Format).Check()
 	}
 }

@@ -6,47 +6,24 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 )
 
-// An unset shell variable turns --tls "$DIR" into an empty flag, which mostly acts like no flag and
-// so can remove a protection. Scripts may rely on that, so the commands only warn.
-
-// emptyEffects names the protection that an empty flag removes, by command and flag.
-var emptyEffects = map[string]string{
-	"backup --files":           "the backup has no job files",
-	"backup --key-file":        "the backup is not encrypted",
-	"backup verify --until":    emptyUntil,
-	"dev --browser-hosts":      "browsers may use any host name",
-	"restore --until":          emptyUntil,
-	"server --browser-hosts":   "browsers may use any host name",
-	"server --config":          "no configuration file is read",
-	"server --oidc-issuer":     "single sign-on is off",
-	"server --people-proxy":    "sign-in through a proxy is off",
-	"server --tls":             "traffic is not encrypted",
-	"token create --namespace": "the token is valid in all namespaces",
-	"token create --queue":     "the token is valid for all queues",
-}
-
-const emptyUntil = "a backup file is read without the changes after it, and a directory with all of them"
-
-// warnOfEmptyFlags warns about each flag of cmd that is given but empty, unless that has a meaning.
-func (a *App) warnOfEmptyFlags(cmd *cobra.Command) {
-	command := commandName(cmd)
-	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if isEmpty(f.Value) && !emptyHasMeaning(cmd, f) {
-			a.WarnEmpty("--"+f.Name, command, f.Name)
+// rejectEmptyFlags fails if a flag of cmd is given but empty, unless that has a meaning. An unset
+// shell variable turns --tls "$DIR" into such a flag, and to ignore it would remove a protection.
+func rejectEmptyFlags(cmd *cobra.Command) (err error) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if err == nil && f.Changed && isEmpty(f.Value) && !emptyHasMeaning(cmd, f) {
+			err = EmptyError("--" + f.Name)
 		}
 	})
+	return err
 }
 
-// WarnEmpty warns that a flag of a command, such as "token create", is given but empty. source is
-// what the user wrote: the flag, or a variable that stands for it.
-func (a *App) WarnEmpty(source, command, flag string) {
-	effect := emptyEffects[command+" --"+flag]
-	if effect != "" {
-		effect = ", so " + effect
-	}
-	a.Note("warning: %s is empty%s (is a shell variable unset?)", source, effect)
+// EmptyError rejects an empty flag, or an empty variable that stands for one.
+func EmptyError(name string) error {
+	return exit.Usagef("%s is empty (is a shell variable unset?); for no value, leave it out", name)
 }
 
 func isEmpty(v pflag.Value) bool {

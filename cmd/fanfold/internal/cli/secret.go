@@ -61,12 +61,7 @@ func checkSecretFlags(cmd *cobra.Command) error {
 	unsupported := shunsSecret(cmd) || (strings.HasPrefix(command, "context") && !storesThem)
 	for _, name := range []string{HostsFlag, SecretFlag} {
 		f := cmd.Flags().Lookup(name)
-		switch {
-		case f == nil || !f.Changed:
-		case storesThem && name == SecretFlag: // an empty value clears it
-		case isEmpty(f.Value):
-			return exit.Usagef("--%s is empty (is a shell variable unset?)", name)
-		case unsupported:
+		if f != nil && f.Changed && unsupported {
 			return exit.With(exit.Usage, "to reach a cluster with a secret, give this command --address, "+
 				"a token, and --tls with a directory that has ca.crt",
 				fmt.Errorf("`fanfold %s` does not take --%s", command, name))

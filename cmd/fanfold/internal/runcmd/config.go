@@ -98,6 +98,12 @@ func resolveSettings(flags *pflag.FlagSet, names []string) ([]Setting, error) {
 			}
 		}
 	}
+	for _, name := range names {
+		// An empty variable would silently remove a protection, unless the value comes from elsewhere.
+		if _, isSet := os.LookupEnv(variableOf(name)); isSet && from[name] == "" {
+			errs = append(errs, cli.EmptyError(variableOf(name)))
+		}
+	}
 	if len(errs) > 0 {
 		return nil, exit.With(exit.Usage, "`fanfold config print` shows every setting and its source", errors.Join(errs...))
 	}
@@ -110,27 +116,6 @@ func resolveSettings(flags *pflag.FlagSet, names []string) ([]Setting, error) {
 		all = append(all, Setting{name, strings.Trim(flags.Lookup(name).Value.String(), "[]"), source})
 	}
 	return all, nil
-}
-
-// warnOfEmptyVariables warns about each variable that is set but empty, unless its setting has a
-// value from elsewhere. A configuration file needs no such check, because it rejects empty values.
-func warnOfEmptyVariables(a *cli.App, settings []Setting) {
-	for _, s := range settings {
-		variable := variableOf(s.Name)
-		if value, set := os.LookupEnv(variable); set && value == "" && s.From == fromDefault {
-			a.WarnEmpty(variable, "server", s.Name)
-		}
-	}
-}
-
-// rejectEmptySecret fails if the variable for --secret-file is set but empty, and nothing else names
-// the file. The node would otherwise be open to everyone.
-func rejectEmptySecret(path string) error {
-	variable := variableOf(cli.SecretFlag)
-	if _, set := os.LookupEnv(variable); set && path == "" {
-		return exit.Usagef("%s is empty (is a shell variable unset?)", variable)
-	}
-	return nil
 }
 
 func unknownKey(name string, known []string) error {
@@ -220,7 +205,6 @@ func configPrintCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			warnOfEmptyVariables(a, all)
 			return a.Printer().Value(all, func(rows *output.Rows) {
 				rows.Add("SETTING", "VALUE", "FROM")
 				for _, s := range all {

@@ -97,9 +97,6 @@ func (p *parallelFlags) apply(flags *pflag.FlagSet, args []string, c *filemap.Co
 		if !flags.Changed(f.name) {
 			continue
 		}
-		if f.text == "" {
-			return exit.Usagef("--%s must not be empty", f.name)
-		}
 		if err := f.parse(f.text); err != nil {
 			return exit.Usagef("invalid --%s %.40q: %v", f.name, f.text, err)
 		}

@@ -46,14 +46,10 @@ func serverCmd(a *cli.App) *cobra.Command {
 		),
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			settings, err := resolveSettings(cmd.Flags(), names)
+			_, err := resolveSettings(cmd.Flags(), names)
 			if err != nil {
 				return err
 			}
-			if err := rejectEmptySecret(config.SecretFile); err != nil {
-				return err
-			}
-			warnOfEmptyVariables(a, settings)
 			if len(hosts) > 0 {
 				err = applyHosts(cmd.Context(), a, &config, hosts, cmd.Flags().Changed)
 			} else if err = cli.Required(cmd, "id", "data"); err == nil {
@@ -119,7 +115,7 @@ func serverCmd(a *cli.App) *cobra.Command {
 		"API address to advertise to clients and nodes; a TCP proxy needs another port than --api (default: --api)")
 	flags.StringVar(&config.RaftAdvertise, "raft-advertise", "",
 		"Raft address to advertise to other nodes (default: --raft)")
-	flags.StringSliceVar(&peers, "peers", nil, "initial members of a new cluster, as ID=RAFT/API")
+	flags.StringSliceVar(&peers, "peers", nil, "initial members of a new cluster, as ID=RAFT/API, or '' for a single node")
 	flags.BoolVar(&config.WaitForPeers, "wait-for-peers", false,
 		"bootstrap only when every node in --peers responds and has no data (recommended)")
 	flags.StringVar(&join, "join", "", "API addresses of an existing cluster to join")
