@@ -130,6 +130,7 @@ func scriptParams(dir string) testscript.Params {
 			"edits":   scriptEdits,
 			"workers": scriptWorkers,
 			"catalog": scriptCatalog,
+			"payouts": scriptPayouts,
 			"tally":   scriptTally,
 
 			"receiver":   scriptReceiver,

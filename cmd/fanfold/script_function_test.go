@@ -91,3 +91,17 @@ func runWorker(ts *testscript.TestScript, version string, units ...sdk.Registrab
 		_ = client.Close()
 	})
 }
+
+// scriptPayouts runs a worker for a task whose input is a struct.
+func scriptPayouts(ts *testscript.TestScript, _ bool, _ []string) {
+	type payout struct {
+		IBAN  string
+		Cents int
+	}
+	runWorker(ts, "", sdk.NewTask("payout", func(_ context.Context, p payout) (int, error) {
+		if p.IBAN == "closed" {
+			return 0, sdk.NoEffect(errors.New("the account is closed"))
+		}
+		return p.Cents, nil
+	}))
+}

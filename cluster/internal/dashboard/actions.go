@@ -210,6 +210,9 @@ func (d *dashboard) do(w http.ResponseWriter, r *http.Request) {
 		d.createLink(w, r)
 		return
 	}
+	if d.rejectsInput(w, r) {
+		return
+	}
 	if rerunButtons[form.Get("do")] != "" && form.Has("previewed") {
 		d.submitRerun(w, r)
 		return

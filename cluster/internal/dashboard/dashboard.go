@@ -185,6 +185,7 @@ type frame struct {
 	Back        string // this page's relative address, with its query
 	Namespace   string
 	Typed       url.Values // values with which to fill in a form
+	MayForce    bool       // the input in Typed was rejected, and the user may insist
 	Asked       string     // the request's Host
 	Nodes       []string   // other nodes' dashboards, if this node was reached at its own address
 	Decoder     string     // URL of the user's decoder for encoded values

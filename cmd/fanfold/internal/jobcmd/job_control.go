@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -173,7 +173,9 @@ func jobChangeCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			warnOfPlainText(cmd.Context(), a, client, namespace, id, doc)
+			if err := cli.CheckCorrection(cmd, client, namespace, id, step, doc); err != nil {
+				return err
+			}
 			value, err := upload(cmd.Context(), a, client, namespace, doc)
 			if err != nil {
 				return err
@@ -188,6 +190,7 @@ func jobChangeCmd(a *cli.App) *cobra.Command {
 	cmd.Example = cli.Examples(`fanfold job change 01M84AC5 -i '{"order":42}'`)
 	cmd.Flags().StringVarP(&input, "input", "i", "", "new input: JSON, @FILE, or - for stdin")
 	cmd.Flags().StringVar(&step, "step", "", "override the input of this step only")
+	cli.ForceInputFlag(cmd)
 	return cmd
 }
 

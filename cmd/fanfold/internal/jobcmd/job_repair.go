@@ -1,9 +1,6 @@
 package jobcmd
 
 import (
-	"context"
-	"strings"
-
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
@@ -28,8 +25,8 @@ func repair(
 			return err
 		}
 		q.Input = &apiv1.Value{Inline: doc}
-		if q.Step == "" { // the cluster rejects plain text for a step
-			warnOfPlainText(ctx, a, client, q.Namespace, q.Id, doc)
+		if err := cli.CheckCorrection(cmd, client, q.Namespace, q.Id, q.Step, doc); err != nil {
+			return err
 		}
 	}
 	if dryRun {
@@ -41,36 +38,14 @@ func repair(
 	return reportRetry(a, q.Id, answer, err)
 }
 
-// checkRepairFlags rejects an empty value too. That is probably an unset variable, which must neither
-// erase the input nor give it to the whole job.
 func checkRepairFlags(cmd *cobra.Command, step, input string) error {
 	flags := cmd.Flags()
 	switch {
 	case flags.Lookup("from").Value.String() != "":
 		return exit.Usagef("--from and --input, --step or --no-effect are mutually exclusive: " +
 			"those find the failed entry by themselves")
-	case flags.Changed("input") && strings.TrimSpace(input) == "":
-		return exit.Usagef("--input is empty: give a JSON document, or leave the flag out")
-	case flags.Changed("step") && step == "":
-		return exit.Usagef("--step is empty: name a step, or leave the flag out")
 	case step != "" && input == "":
 		return exit.Usagef("--step needs --input: the corrected input of that step")
 	}
 	return nil
-}
-
-// warnOfPlainText is called before doc becomes an input of a job, or of its fork. The command line has
-// no codec, so it would store in the clear what the application encrypts.
-func warnOfPlainText(ctx context.Context, a *cli.App, client *apiclient.Client, namespace, id string, doc []byte) {
-	ctx, cancel := context.WithTimeout(ctx, cli.WarningTimeout)
-	defer cancel()
-	var stored inputBuffer
-	// The beginning of a large input suffices, and the command itself reports other errors.
-	_ = client.ReadValue(ctx, &stored, &apiv1.ReadValueRequest{
-		Id: id, Namespace: namespace, What: &apiv1.ReadValueRequest_Input{Input: true},
-	})
-	if encodedNote(stored.doc) != "" && encodedNote(doc) == "" {
-		a.Note("warning: the application encodes the input of job %s, but this one is stored as plain text: "+
-			"a client with the codec would encode it", id)
-	}
 }

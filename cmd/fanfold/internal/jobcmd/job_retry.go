@@ -77,6 +77,7 @@ keys, and the messages after the first compensated step are sent again.`
 	cmd.Flags().StringVar(&step, "step", "", "give --input to this step, which reads an earlier result")
 	cmd.Flags().StringArrayVar(&noEffect, "no-effect", nil,
 		"confirm that this `step` had no effect, after you have looked up its key (repeatable)")
+	cli.ForceInputFlag(cmd)
 	rewindFlags(cmd, &from, &resend)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd
@@ -140,7 +141,9 @@ func jobForkCmd(a *cli.App) *cobra.Command {
 					return err
 				}
 				request.Input = &apiv1.Value{Inline: doc}
-				warnOfPlainText(cmd.Context(), a, client, namespace, id, doc)
+				if err := cli.CheckCorrection(cmd, client, namespace, id, "", doc); err != nil {
+					return err
+				}
 			}
 			for _, r := range results {
 				step, value, _ := strings.Cut(r, "=")
@@ -189,6 +192,7 @@ each step as KEEP, SKIP or RUN.`
 	cmd.Flags().StringVar(&request.From, "from", "", "first step or journal entry to run again")
 	cmd.Flags().StringVarP(&input, "input", "i", "",
 		"new input: JSON, @FILE, or - for stdin (default: the original job's input)")
+	cli.ForceInputFlag(cmd)
 	cmd.Flags().StringArrayVar(&results, "result", nil, "override the result of an earlier step, as STEP=JSON (repeatable)")
 	cmd.Flags().BoolVar(&request.Replace, "replace", false, "mark the failed or canceled original as replaced")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)

@@ -1,6 +1,7 @@
 package jobcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -58,7 +60,7 @@ outcome.`,
 				ctx, cancel = context.WithTimeout(ctx, f.timeout)
 				defer cancel()
 			}
-			return submitJob(ctx, a, f, args)
+			return submitJob(ctx, cmd, a, f, args)
 		},
 	}
 	cmd.Flags().StringVar(&f.task, "task", "", "submit this single task instead of a graph")
@@ -66,6 +68,7 @@ outcome.`,
 	cmd.Flags().StringVar(&f.queue, "queue", "",
 		`queue for the job's tasks (default: as set in the graph or declared by the task, or else "default")`)
 	cmd.Flags().StringVarP(&f.input, "input", "i", "null", "job input: JSON, @FILE, or - for stdin")
+	cli.ForceInputFlag(cmd)
 	userinput.NonEmptyVar(cmd.Flags(), &f.id, "id", "",
 		"job ID (a ULID); repeating the command with the same ID returns the same job")
 	userinput.NonEmptyVar(cmd.Flags(), &f.key, "key", "",
@@ -86,7 +89,7 @@ outcome.`,
 }
 
 func groupSubmitFlags(cmd *cobra.Command) {
-	cli.GroupFlags(cmd, "What to run", "task", "workflow", "input", "files", "namespace")
+	cli.GroupFlags(cmd, "What to run", "task", "workflow", "input", "force", "files", "namespace")
 	cli.GroupFlags(cmd, "Waiting for the result", "wait", "timeout")
 	cli.GroupFlags(cmd, "Queues and workers", "queue", "priority", "partition", "partition-by", "version")
 	cli.GroupFlags(cmd, "Start time", "run-in", "start-at", "start-within", "start-by")
@@ -100,7 +103,7 @@ func groupSubmitFlags(cmd *cobra.Command) {
 	cli.GroupFlags(cmd, "Metadata and retention", "attribute", "header", "batch", "retain")
 }
 
-func submitJob(ctx context.Context, a *cli.App, f submitFlags, args []string) error {
+func submitJob(ctx context.Context, cmd *cobra.Command, a *cli.App, f submitFlags, args []string) error {
 	if f.wait && f.job.request != "" {
 		return exit.Usagef("--wait and --request are mutually exclusive: --request waits for the reply")
 	}
@@ -154,6 +157,12 @@ func submitJob(ctx context.Context, a *cli.App, f submitFlags, args []string) er
 	}
 	client, err := a.Client()
 	if err != nil {
+		return err
+	}
+	typed := statusview.TypedInput{
+		Namespace: f.namespace, Name: cmp.Or(f.workflow, f.task), Version: f.job.version, Input: input,
+	}
+	if err := cli.CheckInput(ctx, cmd, client, typed); err != nil {
 		return err
 	}
 	if job.Input, err = upload(ctx, a, client, job.Namespace, input); err != nil {

@@ -10,13 +10,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -87,6 +88,10 @@ stays paused.`,
 				if err != nil {
 					return err
 				}
+				typed := statusview.ScheduleInput(m, input)
+				if err := cli.CheckInput(cmd.Context(), cmd, client, typed); err != nil {
+					return err
+				}
 				m.Input = &apiv1.Value{Inline: input}
 			}
 			if retain != 0 {
@@ -117,6 +122,7 @@ stays paused.`,
 	cmd.Flags().StringVar(&queue, "queue", "",
 		`queue for the jobs' tasks (default: as set in the graph, or "default" with --task)`)
 	cmd.Flags().StringVarP(&inputFlag, "input", "i", "null", "job input, up to 256 KiB: JSON, @FILE, or - for stdin")
+	cli.ForceInputFlag(cmd)
 	cli.NamespaceFlag(cmd, &namespace)
 	userinput.PositiveDurationVar(cmd.Flags(), &retain, "retain", 0, "omit the flag for the default",
 		"retention period after the job finishes (default: depends on its final state)")

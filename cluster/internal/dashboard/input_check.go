@@ -1,0 +1,79 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/cluster/statusview"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// rejectsInput checks the input of a form, and responds if it is probably a mistake. The page has the
+// form again, with a button that forces it.
+func (d *dashboard) rejectsInput(w http.ResponseWriter, r *http.Request) bool {
+	err := d.checkInput(r.Context(), r.PostForm)
+	if err == nil {
+		return false
+	}
+	if _, ok := errors.AsType[statusview.InputError](err); !ok {
+		d.refuse(w, r, http.StatusConflict, errorText(err))
+		return true
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(http.StatusConflict)
+	d.render(w, "refused", &frame{
+		Title: "Nothing was changed", Error: err.Error(), Back: d.back(r.PostForm.Get("back")),
+		Typed: r.PostForm, MayForce: true,
+	})
+	return true
+}
+
+func (d *dashboard) checkInput(ctx context.Context, form url.Values) error {
+	input, err := editedInput(form)
+	if err != nil || input == nil || form.Has("force") {
+		return nil // the action reports invalid JSON
+	}
+	checker := d.inputChecker(ctx)
+	ns, name := form.Get("namespace"), strings.TrimSpace(form.Get("name"))
+	switch form.Get("do") {
+	case "task.run", "workflow.run":
+		return checker.Check(statusview.TypedInput{Namespace: ns, Name: name, Input: input.Inline})
+	case "job.change", "job.retry", "job.fork", "job.again", "job.like":
+		return checker.CheckCorrection(ns, name, form.Get("step"), input.Inline)
+	case "schedule.set":
+		s := &apiv1.Schedule{Namespace: ns, Workflow: cmp.Or(form.Get("workflow"), strings.TrimSpace(form.Get("task")))}
+		if s.Workflow == "" {
+			stored, err := call(ctx, d.api.GetSchedule, &apiv1.GetScheduleRequest{Namespace: ns, Name: name})
+			if err != nil {
+				return err
+			}
+			s = stored.GetSchedule().GetSchedule()
+		}
+		return checker.Check(statusview.ScheduleInput(s, input.Inline))
+	}
+	return nil
+}
+
+func (d *dashboard) inputChecker(ctx context.Context) statusview.InputChecker {
+	return statusview.InputChecker{
+		GetJob: func(q *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) { return call(ctx, d.api.GetJob, q) },
+		GetWorkflow: func(q *apiv1.GetWorkflowRequest) (*apiv1.GetWorkflowResponse, error) {
+			return call(ctx, d.api.GetWorkflow, q)
+		},
+		IsTransient: func(err error) bool {
+			code := connect.CodeOf(err)
+			return code == connect.CodeUnavailable || code == connect.CodeDeadlineExceeded ||
+				code == connect.CodeResourceExhausted
+		},
+		Read: func(q *apiv1.ReadValueRequest) ([]byte, error) {
+			doc, err := d.read(ctx, q, maxInputBytes)
+			return []byte(doc.Text), err
+		},
+	}
+}
