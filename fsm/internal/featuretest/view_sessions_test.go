@@ -24,8 +24,14 @@ func TestLeases_RepeatTheGrantsOfApply(t *testing.T) {
 	unset := []string{"Schedule", "TickMS", "TickZone", "Undone", "Paired", "Journal", "Crashes", "Saved", "Open"}
 	seen := map[string]bool{}
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 100, "t", "u"))
+	open := fsmtest.OpenWorker("w", 100, "t", "u")
+	open.GetOpenSession().Kinds[1].Types = "newer"
+	h.Apply(kernel.FinishUpgrade(meta.Version), open)
 	graphs := append(fsmtest.Graphs(t), fsmtest.Choosing(t), fsmtest.OneStep(t, dag.Options{HardTimeoutMS: 200, AtMostOnce: true}))
+	typed := fsmtest.OneStep(t, dag.Options{})
+	typed.Steps[0].Task = "u"
+	typed.Steps[0].Types = "older"
+	graphs = append(graphs, typed)
 	for i, g := range graphs {
 		submit := fsmtest.With(fsmtest.Submit(fmt.Sprint(i), g, `[1,2]`), &fsmpb.JobOptions{Headers: map[string]string{"a": "b"}})
 		for grants := h.Apply(submit).Grants; len(grants) > 0; {
