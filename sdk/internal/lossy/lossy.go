@@ -17,19 +17,20 @@ import (
 func Check(t reflect.Type) error { return checker{}.run(t) }
 
 // Certain is like [Check], but leaves the fields that may be nil to [Value]. A url.URL, for example,
-// loses nothing unless it has credentials.
-func Certain(t reflect.Type) error { return checker{skipsNilable: true}.run(t) }
+// loses nothing unless it has credentials. It also trusts a type with a method for one direction only,
+// because another language may be at the other end.
+func Certain(t reflect.Type) error { return checker{isLenient: true}.run(t) }
 
 type checker struct {
-	skipsNilable bool
-	seen         map[reflect.Type]bool
+	isLenient bool
+	seen      map[reflect.Type]bool
 }
 
 // passed has the types that were accepted, because declaring tasks delays a program's start.
 var passed sync.Map
 
 func (c checker) run(t reflect.Type) error {
-	key := [2]any{t, c.skipsNilable}
+	key := [2]any{t, c.isLenient}
 	if _, ok := passed.Load(key); ok {
 		return nil
 	}
@@ -46,6 +47,9 @@ func (c checker) check(t reflect.Type, path string) error {
 		return nil
 	}
 	c.seen[t] = true
+	if c.isLenient && (encodesItself(t) || decodesItself(t)) {
+		return nil
+	}
 	if decodes := has[json.Unmarshaler](t) || has[encoding.TextUnmarshaler](t); decodes {
 		if has[json.Marshaler](t) || has[encoding.TextMarshaler](t) {
 			return nil
@@ -62,7 +66,7 @@ func (c checker) check(t reflect.Type, path string) error {
 	case reflect.Slice, reflect.Array:
 		return c.check(t.Elem(), path+"[]")
 	case reflect.Map:
-		if !validKey(t.Key()) {
+		if !validKey(t.Key()) && !c.isLenient { // the encoder reports what it cannot write
 			return fmt.Errorf("%s has keys of type %v, which JSON cannot represent: use strings or integers", path, t.Key())
 		}
 		return c.check(t.Elem(), path+"[]")
@@ -83,7 +87,7 @@ func (c checker) checkFields(t reflect.Type, path string) error {
 	for f := range t.Fields() {
 		var err error
 		switch inner := embedded(f); {
-		case structfield.IsSkipped(f), c.skipsNilable && isNilable(f.Type):
+		case structfield.IsSkipped(f), c.isLenient && isNilable(f.Type):
 		case inner != nil: // an embedded mutex, for example, is not data
 			if !c.seen[inner] && !hidesAll(inner) {
 				c.seen[inner] = true

@@ -47,3 +47,42 @@ func TestCheck_AgreesWithARoundTrip(t *testing.T) {
 		}
 	}
 }
+
+// derived has a private field that its decoder computes, and readOnly has nothing else.
+type (
+	derived struct {
+		Text   string
+		length int
+	}
+	readOnly struct{ n int }
+)
+
+func (*derived) UnmarshalJSON([]byte) error  { return nil }
+func (*readOnly) UnmarshalJSON([]byte) error { return nil }
+
+func TestValue_FindsWhatTheTypeDoesNotProve(t *testing.T) {
+	type reply struct{ Err error }
+	type partly struct {
+		base
+		id int
+	}
+	for _, test := range []struct {
+		value any
+		lost  bool
+	}{
+		{value: reply{}},
+		{value: reply{errors.New("a")}, lost: true},
+		{value: partly{base: base{1}}},
+		{value: []any{map[string]*partly{"a": {id: 1}}}, lost: true},
+		{value: derived{"a", 1}},
+		{value: writeOnly{1}},
+		{value: readOnly{1}, lost: true},
+	} {
+		if err := Certain(reflect.TypeOf(test.value)); err != nil {
+			t.Errorf("%T is rejected as a type: %v", test.value, err)
+		}
+		if err := Value(test.value); (err != nil) != test.lost {
+			t.Errorf("%+v: got %v, want a loss: %v", test.value, err, test.lost)
+		}
+	}
+}

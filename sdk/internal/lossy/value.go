@@ -90,6 +90,9 @@ func mayLose(t reflect.Type, seen map[reflect.Type]bool) bool {
 		return false
 	}
 	seen[t] = true
+	if decodesItself(t) { // its method may derive the private fields, and choose the types of interfaces
+		return t.Kind() == reflect.Struct && hidesAll(t)
+	}
 	switch t.Kind() {
 	case reflect.Interface:
 		return true
@@ -130,4 +133,8 @@ func sortFields(t reflect.Type) (hidden, encoded []int) {
 func encodesItself(t reflect.Type) bool {
 	return has[json.Marshaler](t) || has[jsonv2.MarshalerTo](t) ||
 		has[encoding.TextMarshaler](t) || has[encoding.TextAppender](t)
+}
+
+func decodesItself(t reflect.Type) bool {
+	return has[json.Unmarshaler](t) || has[jsonv2.UnmarshalerFrom](t) || has[encoding.TextUnmarshaler](t)
 }
