@@ -310,7 +310,8 @@ func uniqueOption(u *apiv1.Unique, bad bool) SubmitOption {
 		case s.job.Options.GetUnique() != nil:
 			s.fail("Unique, Throttle, Debounce, KeepLatest: %w: use only one of them, once", ErrInvalid)
 		case bad:
-			s.fail("%s key %q: %w: the period must be at least 1ms, and this mode may require an explicit key", u.Mode, u.Key, ErrInvalid)
+			s.fail("%s key %q: %w: the period must be at least 1ms, and this mode may require an explicit key",
+				u.Mode, u.Key, ErrInvalid)
 		case len(u.Key) > 255:
 			s.fail("%s key: %w: it has %d bytes, and the limit is 255: use a hash of it", u.Mode, ErrInvalid, len(u.Key))
 		}

@@ -243,7 +243,8 @@ func After(refs ...Anchor) StepOnly {
 func Delay(d time.Duration) StepOnly {
 	return func(s *settings) {
 		if d < 0 || lacksUnit(d) || milliseconds(d) > dag.MaxDurationMS {
-			s.fail("Delay(%v) is neither 0 nor between 1ms and %v", d, time.Duration(dag.MaxDurationMS)*time.Millisecond)
+			s.fail("Delay(%v) is neither 0 nor between 1ms and %v",
+				d, time.Duration(dag.MaxDurationMS)*time.Millisecond)
 			return
 		}
 		s.options.DelayMS = milliseconds(d)

@@ -115,7 +115,8 @@ func serverCmd(a *cli.App) *cobra.Command {
 		"API address to advertise to clients and nodes; a TCP proxy needs another port than --api (default: --api)")
 	flags.StringVar(&config.RaftAdvertise, "raft-advertise", "",
 		"Raft address to advertise to other nodes (default: --raft)")
-	flags.StringSliceVar(&peers, "peers", nil, "initial members of a new cluster, as ID=RAFT/API, or '' for a single node")
+	flags.StringSliceVar(&peers, "peers", nil,
+		"initial members of a new cluster, as ID=RAFT/API, or '' for a single node")
 	flags.BoolVar(&config.WaitForPeers, "wait-for-peers", false,
 		"bootstrap only when every node in --peers responds and has no data (recommended)")
 	flags.StringVar(&join, "join", "", "API addresses of an existing cluster to join")
