@@ -174,7 +174,9 @@ func jobChangeCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			warnOfPlainText(cmd.Context(), a, client, namespace, id, doc)
+			if err := cli.CheckCorrection(cmd, client, namespace, id, step, doc); err != nil {
+				return err
+			}
 			value, err := upload(cmd.Context(), a, client, namespace, doc)
 			if err != nil {
 				return err
@@ -187,6 +189,7 @@ func jobChangeCmd(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVarP(&input, "input", "i", "", "new input: JSON, @FILE, or - for stdin")
 	cmd.Flags().StringVar(&step, "step", "", "override the input of this step only")
 	answerFlags(cmd, answers, true)
+	cli.ForceInputFlag(cmd)
 	return cmd
 }
 
