@@ -54,7 +54,7 @@ func forkJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Valu
 	}
 	q := &apiv1.ForkJobRequest{
 		Id: form.Get("name"), Namespace: form.Get("namespace"), From: form.Get("from"), Input: input,
-		NewId: form.Get("new_id"), Answers: answersOf(form), Force: form.Has("force"),
+		NewId: form.Get("new_id"), Answers: answersOf(form), Force: form.Has("force_fork"),
 	}
 	res, err := call(ctx, api.ForkJob, q)
 	if err != nil {

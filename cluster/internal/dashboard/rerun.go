@@ -105,7 +105,7 @@ func (d *dashboard) forkPage(ctx context.Context, q, form url.Values) (*rerunVie
 	}
 	v.NewID = cmp.Or(form.Get("new_id"), ulid.Make().String())
 	v.Replaces = retryable(v.Job) && v.Job.GetUndoOf() == ""
-	v.Force = form.Has("force")
+	v.Force = form.Has("force_fork")
 	return v, d.previewRerun(ctx, v, form, func(input *apiv1.Value) *apiv1.PreviewRerunRequest {
 		return &apiv1.PreviewRerunRequest{Fork: &apiv1.ForkPreview{From: v.From, Input: input, Force: v.Force}}
 	})

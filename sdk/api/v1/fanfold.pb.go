@@ -4025,8 +4025,11 @@ type Failure struct {
 	// does not, or "" if that is unknown. If it comes from a signal, the job does not fail. From cluster
 	// version 12.
 	UndecodableInput *string `protobuf:"bytes,60,opt,name=undecodable_input,json=undecodableInput,proto3,oneof" json:"undecodable_input,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// With Assignment.other_types: the handler was not called, because its input type seems to have renamed
+	// a field. The task waits for another worker, without using an attempt. From cluster version 12.
+	RenamedField  bool `protobuf:"varint,70,opt,name=renamed_field,json=renamedField,proto3" json:"renamed_field,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Failure) Reset() {
@@ -4169,6 +4172,13 @@ func (x *Failure) GetUndecodableInput() string {
 		return *x.UndecodableInput
 	}
 	return ""
+}
+
+func (x *Failure) GetRenamedField() bool {
+	if x != nil {
+		return x.RenamedField
+	}
+	return false
 }
 
 type WorkResponse struct {
@@ -4431,7 +4441,9 @@ type Assignment struct {
 	V12Rules bool `protobuf:"varint,57,opt,name=v12_rules,json=v12Rules,proto3" json:"v12_rules,omitempty"`
 	Paired   bool `protobuf:"varint,59,opt,name=paired,proto3" json:"paired,omitempty"` // the task has a compensation
 	// The steps of a function that do not have the key of undone: their own value, by the suffix of their key.
-	StepUndone    map[string]uint32 `protobuf:"bytes,61,rep,name=step_undone,json=stepUndone,proto3" json:"step_undone,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	StepUndone map[string]uint32 `protobuf:"bytes,61,rep,name=step_undone,json=stepUndone,proto3" json:"step_undone,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The input may have been written for another Go type than this worker's. From cluster version 12.
+	OtherTypes    bool `protobuf:"varint,70,opt,name=other_types,json=otherTypes,proto3" json:"other_types,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4674,6 +4686,13 @@ func (x *Assignment) GetStepUndone() map[string]uint32 {
 		return x.StepUndone
 	}
 	return nil
+}
+
+func (x *Assignment) GetOtherTypes() bool {
+	if x != nil {
+		return x.OtherTypes
+	}
+	return false
 }
 
 type Ack struct {
@@ -6037,7 +6056,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\areplies\x18F \x03(\v2\x11.fanfold.v1.ReplyR\areplies\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05items\x12-\n" +
 	"\x05begun\x18\b \x01(\v2\x17.fanfold.v1.JournalStepR\x05begunB\t\n" +
-	"\aoutcome\"\xad\x04\n" +
+	"\aoutcome\"\xd2\x04\n" +
 	"\aFailure\x12+\n" +
 	"\x05error\x18\x01 \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12\x1c\n" +
 	"\tpermanent\x18\x02 \x01(\bR\tpermanent\x12$\n" +
@@ -6054,7 +6073,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0eunreachable_ms\x18( \x01(\x03R\runreachableMs\x12\x1b\n" +
 	"\tno_effect\x18) \x01(\bR\bnoEffect\x12\x1a\n" +
 	"\breturned\x186 \x03(\x04R\breturned\x120\n" +
-	"\x11undecodable_input\x18< \x01(\tH\x00R\x10undecodableInput\x88\x01\x01B\x14\n" +
+	"\x11undecodable_input\x18< \x01(\tH\x00R\x10undecodableInput\x88\x01\x01\x12#\n" +
+	"\rrenamed_field\x18F \x01(\bR\frenamedFieldB\x14\n" +
 	"\x12_undecodable_input\"\x91\x02\n" +
 	"\fWorkResponse\x12-\n" +
 	"\awelcome\x18\x01 \x01(\v2\x13.fanfold.v1.WelcomeR\awelcome\x128\n" +
@@ -6074,7 +6094,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\rmarks_overlap\x18\x15 \x01(\bR\fmarksOverlap\x12\x1a\n" +
 	"\bjournals\x18\x16 \x01(\bR\bjournals\x12+\n" +
 	"\x11unstarted_reports\x18\x17 \x01(\bR\x10unstartedReports\x12\x1c\n" +
-	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\xc0\b\n" +
+	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\xe1\b\n" +
 	"\n" +
 	"Assignment\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
@@ -6111,7 +6131,9 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tv12_rules\x189 \x01(\bR\bv12Rules\x12\x16\n" +
 	"\x06paired\x18; \x01(\bR\x06paired\x12G\n" +
 	"\vstep_undone\x18= \x03(\v2&.fanfold.v1.Assignment.StepUndoneEntryR\n" +
-	"stepUndone\x1a:\n" +
+	"stepUndone\x12\x1f\n" +
+	"\vother_types\x18F \x01(\bR\n" +
+	"otherTypes\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +

@@ -172,6 +172,7 @@ func (a *AssignmentBuffer) Fill(g *fsm.Grant, input []byte, large bool) *apiv1.A
 	m.V12Rules = g.V12Rules
 	m.Paired = g.Paired
 	m.StepUndone = g.StepUndone
+	m.OtherTypes = g.OtherTypes
 	m.Headers = g.Headers
 	m.Items = g.Items
 	return m

@@ -83,6 +83,7 @@ job is held, unless you pass --resend.`
 		"corrected input: JSON, @FILE, or - for stdin (default: the job's input)")
 	cmd.Flags().StringVar(&step, "step", "", "give --input to this step, which reads an earlier result")
 	answerFlags(cmd, answers, true)
+	cli.ForceInputFlag(cmd)
 	rewindFlags(cmd, &from, &resend)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd
@@ -150,7 +151,9 @@ func jobForkCmd(a *cli.App) *cobra.Command {
 					return err
 				}
 				request.Input = &apiv1.Value{Inline: doc}
-				warnOfPlainText(cmd.Context(), a, client, namespace, id, doc)
+				if err := cli.CheckCorrection(cmd, client, namespace, id, "", doc); err != nil {
+					return err
+				}
 			}
 			for _, r := range results {
 				step, value, _ := strings.Cut(r, "=")
@@ -204,7 +207,7 @@ each step as KEEP, SKIP or RUN.`
 	cmd.Flags().StringArrayVar(&results, "result", nil, "override the result of an earlier step, as STEP=JSON (repeatable)")
 	answerFlags(cmd, request.Answers, false)
 	cmd.Flags().BoolVar(&request.Force, "force", false,
-		"replace a child job although its parent then cannot be retried, or fork a job that was replaced")
+		"fork a child job or a job that was replaced, and accept an input that does not fit its type")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd
 }
