@@ -35,12 +35,11 @@ type QueueSettings struct {
 type QueueOrder string
 
 const (
-	// OrderFIFO, the default, puts every task at the back of the queue when it becomes runnable.
+	// OrderFIFO puts every task at the back of the queue when it becomes runnable.
 	OrderFIFO QueueOrder = "fifo"
-	// OrderStartedFirst lets a job's next steps, child jobs, calls and compensation keep its place,
-	// so that started jobs finish before others start. A job queues again after a signal, a timer,
-	// a backoff or continue-as-new, and after about 100 steps in a row. If a job uses several
-	// queues, set the order on each, and start the job in the busiest.
+	// OrderStartedFirst, the default, lets a job's next steps, child jobs, calls and compensation keep
+	// its place, so that started jobs finish before others start. A job queues again after a signal,
+	// a timer, a backoff or continue-as-new, and after about 100 steps in a row.
 	OrderStartedFirst QueueOrder = "started-first"
 )
 

@@ -159,9 +159,6 @@ func (o JobOption) submitOption(s *submitSettings) { o(s) }
 // JobTimeout limits the duration of a whole job, including retries, from its submission or
 // [StartAt]. When it expires, the job ends in FAILURE with the error type fanfold.Timeout, and is
 // compensated. Default: none.
-//
-// If the job has several steps or calls, give its queues [OrderStartedFirst]. By default each joins
-// the back of its queue, so in a backlog every job can time out half done.
 func JobTimeout(d time.Duration) JobOption {
 	checkUnit("JobTimeout", d)
 	return func(s *submitSettings) {

@@ -111,41 +111,11 @@ func TestIncidents_SymptomsAreSevereWhateverTheirCause(t *testing.T) {
 			time.Sleep(5 * time.Minute)
 			s.healthyFor(2 * time.Minute)
 		},
-		"a backlog is half done": func(s *site) {
-			const advice = "--order started-first"
-			mail := s.task("mail")
-			prepare := sdk.NewTask("prepare", func(_ context.Context, b behavior) (behavior, error) { return b, nil })
-			chain := sdk.NewWorkflow("chain", func(in sdk.Ref[behavior]) sdk.Ref[int] {
-				return sdk.Then(sdk.Then(in, prepare), mail)
-			})
-			suggests := func() bool {
-				p := s.listed("BACKED_UP")
-				inProblem := strings.Contains(p.Advice, advice)
-				if explained := s.run(p.Command); strings.Contains(explained, advice) != inProblem {
-					s.Errorf("the problem says %q, and explain %q", p.Advice, explained)
-				}
-				return inProblem
-			}
-			slow := behavior{Takes: time.Minute}
-			s.worker("w", chain)
-			s.submit("mail", 80, slow)
+		"started jobs go first in a backlog": func(s *site) {
+			s.worker("w", s.task("mail"))
+			s.submit("mail", 80, behavior{Takes: time.Minute})
 			time.Sleep(150 * time.Second)
-			if suggests() {
-				s.Error("the order is suggested for single tasks")
-			}
-			time.Sleep(10 * time.Minute)
-			_, err := sdk.SubmitBatch(s.Context(), s.client, chain, slices.Repeat([]behavior{slow}, 100))
-			s.must(err)
-			time.Sleep(150 * time.Second)
-			if !suggests() {
-				s.Error("the order is not suggested for chains")
-			}
-			s.run("fanfold queue set " + advice + " default")
 			s.contains(s.get("/ui/queue?name=default"), "<dd>started jobs first")
-			time.Sleep(time.Minute)
-			if suggests() {
-				s.Error("the order is suggested although it is set")
-			}
 			p := s.listed("BACKED_UP")
 			s.contains(p.Advice, "its own partition")
 			s.contains(s.run(p.Command), "its own partition")

@@ -64,9 +64,6 @@
 // Use the operations only on the function's own goroutine, and not inside a step. They panic if their
 // context does not come from a durable function.
 //
-// After each wait, a function joins the back of its queue. So that a backlog does not leave every
-// job half done, give its queues [sdk.OrderStartedFirst].
-//
 // Test a function with sdktest.Explore, and check it with durablevet. The guide is
 // docs/guides/functions.md.
 package durable

@@ -2,7 +2,7 @@ package durable_test
 
 import (
 	"context"
-	"strings"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,10 +28,13 @@ func calling(name string, task *sdk.Task[int, int], n int, opts ...sdk.TaskOptio
 	}, opts...)
 }
 
-// serveInOrder starts a worker with two slots in each of two queues, and sets the order of some.
+// serveInOrder starts a worker with two slots in each of two queues. Only the given ones serve
+// started jobs first.
 func (w *world) serveInOrder(queues []string, units ...sdk.Registrable) {
-	for _, queue := range queues {
-		w.must(w.Client().SetQueue(w.ctx, queue, sdk.QueueSettings{Order: sdk.OrderStartedFirst}))
+	for _, queue := range []string{"default", "work"} {
+		if !slices.Contains(queues, queue) {
+			w.must(w.Client().SetQueue(w.ctx, queue, sdk.QueueSettings{Order: sdk.OrderFIFO}))
+		}
 	}
 	w.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"default": 2, "work": 2}, Prefetch: sdk.NoPrefetch}, units...)
 }
@@ -126,22 +129,5 @@ func TestOrder_StartWithinShedsJobsThatStartInTheBusiestQueue(t *testing.T) {
 		if n := w.countSuccesses(jobs); n < 14 {
 			w.Errorf("%d jobs succeed, and there is time for 15", n)
 		}
-	})
-}
-
-func TestOrder_IsSuggestedForTheQueueOfTheCalls(t *testing.T) {
-	testrun.Slow(t)
-	inWorld(t, func(w *world) {
-		f := calling("f", stage, 3)
-		w.serveInOrder(nil, f, stage)
-		jobs, err := sdk.SubmitBatch(w.ctx, w.Client(), f, make([]int, 50))
-		w.must(err)
-		time.Sleep(26500 * time.Millisecond) // each job has made its second call
-		e, err := w.Client().Explain(w.ctx, jobs[40].ID())
-		w.must(err)
-		if !strings.Contains(e.String(), "--order started-first") {
-			w.Errorf("the explanation is %v", e)
-		}
-		w.countSuccesses(jobs)
 	})
 }

@@ -127,10 +127,10 @@ func TestStartedFirst_JobsMeetTheirTimeout(t *testing.T) {
 	}
 	possible := succeeding("steps", sdk.OrderFIFO)
 	if n := succeeding("chain", sdk.OrderFIFO); n > 0 || possible < 24 {
-		t.Errorf("in the default order, %d chains and %d functions succeed", n, possible)
+		t.Errorf("first in, first out, %d chains and %d functions succeed", n, possible)
 	}
 	for _, shape := range []string{"chain", "calls"} {
-		if n := succeeding(shape, sdk.OrderStartedFirst); n < possible*9/10 {
+		if n := succeeding(shape, ""); n < possible*9/10 {
 			t.Errorf("%s: %d jobs succeed, and %d with recorded steps", shape, n, possible)
 		}
 	}

@@ -195,11 +195,6 @@ func (f *Facts) backedUpQueues() []found {
 		if q.GetFree() > 0 {
 			advice = "Some slots are free, so find out why the oldest task cannot use them."
 		}
-		halfDone := func(r fsm.WaitingRoute) bool { return r.Queue == q.GetName() && r.HalfDone }
-		if slices.ContainsFunc(f.Waiting, halfDone) {
-			advice += " Many waiting jobs are half done. To let started jobs finish first, run " +
-				f.commandOn(q.GetName(), "queue", "set", "--order", "started-first") + "."
-		}
 		if q.GetSettings().GetStartedFirst() {
 			advice += " Started jobs go first, so a very large job delays all others unless it has its own partition."
 		}

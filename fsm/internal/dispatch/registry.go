@@ -1,6 +1,9 @@
 package dispatch
 
-import "github.com/fanfold/fanfold/fsm/internal/record"
+import (
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/record"
+)
 
 // Registry assigns IDs to queues, task kinds and pinned versions, and finds them by name and by ID.
 // Keys and records contain the IDs. The maps are keyed by namespace and name.
@@ -22,10 +25,13 @@ type Registry struct {
 	Total           Usage          // unfinished jobs and the bytes of all jobs, over all queues
 	ClusterSettings *QueueSettings // nil if none are set
 	withSettings    int            // number of queues that have settings
+
+	state *meta.State // for the cluster version, which decides the order of a new queue
 }
 
-func NewRegistry() Registry {
+func NewRegistry(state *meta.State) Registry {
 	return Registry{
+		state:  state,
 		Queues: make([]*Queue, 1), Kinds: make([]*Kind, 1),
 		QueueIDs: make(map[[2]string]uint32), KindIDs: make(map[[2]string]uint32),
 		namespaces: make(map[string]*NamespaceUsage), pins: make([]*PinnedVersion, 1), pinIDs: make(map[[2]string]uint32),
@@ -38,6 +44,7 @@ func (n *Registry) EnsureQueue(namespace, name string) *Queue {
 		return n.Queues[id]
 	}
 	q := &Queue{ID: uint32(len(n.Queues)), Namespace: namespace, Name: name}
+	q.StartedFirst = n.state.Version >= meta.VersionDefaultOrder
 	n.addQueue(q)
 	n.TouchQueue(q)
 	return q

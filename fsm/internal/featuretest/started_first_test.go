@@ -30,7 +30,7 @@ func setOrder(queue string, startedFirst bool) *fsmpb.Command {
 
 func newOrderTest(t *testing.T) *orderTest {
 	o := &orderTest{Harness: fsmtest.NewHarness(t)}
-	o.apply(kernel.FinishUpgrade(meta.Version), setOrder("default", true))
+	o.apply(kernel.FinishUpgrade(meta.Version))
 	return o
 }
 
@@ -153,6 +153,17 @@ func TestStartedFirst_WhatKeepsItsPlace(t *testing.T) {
 			o.expect(c.want)
 		})
 	}
+}
+
+func TestStartedFirst_IsTheDefaultFromVersion12(t *testing.T) {
+	o := &orderTest{Harness: fsmtest.NewHarness(t)}
+	o.apply(kernel.FinishUpgrade(meta.Version11), setOrder("default", false))
+	o.apply(append(backlogOf(chainOf(t, "a", "b"), 4), orderWorker())...)
+	o.expect("a1")
+	o.apply(kernel.FinishUpgrade(meta.Version12))
+	o.expect("a2 b2")
+	o.apply(setOrder("default", false), kernel.FinishUpgrade(meta.Version12))
+	o.expect("a3 a4 b1 b3 b4")
 }
 
 func TestStartedFirst_TheSettingAppliesToABacklog(t *testing.T) {

@@ -43,10 +43,25 @@ func FinishUpgrade(t *txn.Tx, c *fsmpb.FinishUpgrade) txn.Answer {
 			t.Env.Look(q) // its limits may allow prefetch now
 		}
 	}
+	if before < meta.VersionDefaultOrder && t.Since(meta.VersionDefaultOrder) {
+		serveStartedFirst(t)
+	}
 	if before < t.Env.State.Version {
 		t.Env.Hooks.Upgraded(t, before)
 	}
 	return txn.Answer{}
+}
+
+// serveStartedFirst gives every queue the default order. A record does not show whether an operator
+// has chosen the old one. The number of queues is limited, so one entry can write them all.
+func serveStartedFirst(t *txn.Tx) {
+	for _, q := range t.Env.Names.Queues[1:] {
+		if !q.StartedFirst {
+			t.Spend(txn.KeyCost)
+			q.SetOrder(true)
+			t.TouchQueue(q)
+		}
+	}
 }
 
 // HashState asks every replica to hash its state at this index. The command itself does nothing:

@@ -182,6 +182,10 @@ const (
 
 	VersionSetAside   = Version12 // a signal that does not decode is set aside, and its wait goes on
 	VersionLinksClose = Version12 // a link that sends a signal closes when its wait ends
+
+	VersionDefaultOrder  = Version12 // queues serve started jobs first, unless they are set otherwise
+	VersionFailingRuns   = Version12 // a job that keeps failing makes way for its schedule's next run
+	VersionDebounceOrder = Version12 // the debounced jobs of a key run one after another
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later

@@ -198,7 +198,7 @@ func Reset(t *txn.Tx, q *dispatch.Queue) {
 		setPaused(t, q, false)
 	}
 	q.AgeingMS, q.Weights = 0, nil
-	q.SetOrder(false)
+	q.SetOrder(t.Since(meta.VersionDefaultOrder))
 	t.TouchQueue(q)
 	if q.Control == nil {
 		return

@@ -63,7 +63,7 @@ type memory struct {
 // caller then loads it from the store.
 func (m *Env) ResetMemory() {
 	m.memory = memory{
-		State: meta.State{Version: meta.Version1}, Names: dispatch.NewRegistry(),
+		State: meta.State{Version: meta.Version1}, Names: dispatch.NewRegistry(&m.State),
 		ranges: make(map[record.TaskRef][]*LeaseRange), timers: newTimerQueues(),
 		Jobs: make(map[record.JobID]*job.Job), Caches: NewCaches(&m.Opts),
 	}

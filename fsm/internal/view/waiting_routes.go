@@ -64,8 +64,6 @@ type WaitingRoute struct {
 	MoreLanes       bool // not all fairness keys were read, so there may be older tasks
 	// Behind is set if Free has siblings: the first task in its lane of another top-level job.
 	Behind WaitingTask
-	// HalfDone is set on one route of a FIFO queue in which many half-done jobs wait for slots.
-	HalfDone bool
 
 	throttled []TaskLane
 }
@@ -126,7 +124,6 @@ func (v View) WaitingRoutes(namespace string) (all []WaitingRoute, err error) {
 }
 
 func (v View) waitingIn(q *dispatch.Queue, sessions []*dispatch.Session, holders *slotHolders) (all []WaitingRoute) {
-	suggested := false
 	v.eachRoute(q, sessions, func(r WaitingRoute, workers []*dispatch.Session, prefix []byte) {
 		for _, t := range []*WaitingTask{&r.Free, &r.Throttled} {
 			if t.SinceMS != 0 {
@@ -137,10 +134,6 @@ func (v View) waitingIn(q *dispatch.Queue, sessions []*dispatch.Session, holders
 		}
 		if r.Free.SinceMS != 0 {
 			r.Free.Holder = holders.ofSlots(workers, q.ID)
-		}
-		if waitsForSlot := r.Free.SinceMS != 0 && r.Workers > 0 && !r.Isolated; waitsForSlot && !suggested {
-			r.HalfDone = v.suggestsStartedFirst(q, r.Free.lane)
-			suggested = r.HalfDone
 		}
 		if len(r.Free.Siblings) > 0 {
 			r.Behind = v.behindFamily(r.Free)

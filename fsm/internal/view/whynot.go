@@ -30,7 +30,6 @@ type WhyNot struct {
 	AheadMore   bool        // counting stopped at a limit, so Ahead is a lower bound
 
 	startedFirst bool // the order of its queue
-	halfDone     bool // see suggestsStartedFirst
 }
 
 // LimitFull is a limit that holds back a task.
@@ -81,9 +80,6 @@ func (v View) WhyNot(ref record.TaskRef) (w WhyNot, err error) {
 	lane := dispatch.LanePosition{Queue: q.ID, Kind: kind, Part: at.part, Priority: j.Priority(sp), Seq: at.seq}
 	v.countAhead(&w, q, lane, at.ref)
 	w.startedFirst = q.StartedFirst
-	if w.Workers > 0 && w.Free == 0 {
-		w.halfDone = v.suggestsStartedFirst(q, record.KeyLane(q.ID, kind, at.part, lane.Priority))
-	}
 	return w, nil
 }
 

@@ -102,8 +102,8 @@ func queueTable(rows *output.Rows, q *apiv1.Queue) {
 		ageing = output.Millis(set.GetAgeingMs()) + " per priority level"
 	}
 	rows.Add("ageing", ageing)
-	if set.GetStartedFirst() {
-		rows.Add("order", "started-first")
+	if !set.GetStartedFirst() {
+		rows.Add("order", "fifo")
 	}
 	if ms := set.GetLatencyTargetMs(); ms != 0 {
 		rows.Add("latency target", output.Millis(ms))

@@ -68,7 +68,7 @@ jobs=1000000,bytes=10GB; none removes it. Sizes are in bytes, or end in kB, MB, 
 	userinput.NonEmptyVar(cmd.Flags(), &latency, "latency-target", "",
 		`how long due work may wait before that is a severe problem, such as 2m, or "default"`)
 	userinput.NonEmptyVar(cmd.Flags(), &order, "order", "",
-		`"started-first" lets a job's later steps keep its place; with "fifo", the default, each joins the back`)
+		`"started-first", the default, lets a job's later steps keep its place; with "fifo", each joins the back`)
 	cli.DryRunFlag(cmd, &dryRun, "deleted by --keep")
 	return cmd
 }
