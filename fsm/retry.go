@@ -115,6 +115,9 @@ func redriveWaits(t *txn.Tx, j *job.Job) string {
 	case top != j && top.Active(t):
 		return ""
 	case unique.HeldByOlder(t, top):
+		if top.Opts.Unique.Mode == fsmpb.Unique_DEBOUNCE {
+			return "an older job of its debounce key is unfinished"
+		}
 		return "an older job holds its keep-latest key"
 	case schedules.MayOverlap(t, t, top) != nil:
 		return "another job of schedule " + top.Opts.Schedule + " is unfinished"

@@ -69,7 +69,7 @@ const (
 type OverlapPolicy string
 
 const (
-	OverlapSkip      OverlapPolicy = "SKIP"       // skip the run
+	OverlapSkip      OverlapPolicy = "SKIP"       // skip the run, or fail a job that has had only errors for an hour
 	OverlapAllow     OverlapPolicy = "ALLOW"      // run concurrently
 	OverlapQueueOne  OverlapPolicy = "QUEUE_ONE"  // one run waits; further runs are skipped
 	OverlapCancelOld OverlapPolicy = "CANCEL_OLD" // cancel the running jobs

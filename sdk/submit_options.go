@@ -284,13 +284,11 @@ func Throttle(key string, d time.Duration) SubmitOption {
 	return uniqueOption(&apiv1.Unique{Mode: "throttle", Key: key, PeriodMs: milliseconds(d)}, d <= 0)
 }
 
-// Debounce does not order jobs: if one fails an attempt, a newer one can run during its backoff, and
-// the older input is processed last. Where the latest input must win, use [KeepLatest].
-//
 // Debounce merges submissions that are less than d apart into one job, which all of them return.
 // The job starts d after the last submission, with that submission's input, but no later than the
 // given maximum after the first; 0 means no maximum. A submission after the job has started begins
-// a new wait.
+// a new wait. The new job also waits for an older one that is running, and cancels one that is in a
+// backoff, so the latest input is processed last.
 //
 // If a client repeats an earlier submission, as after a lost response, the old input does not come
 // back: the cluster recognizes the last 32 submissions for 24 hours.

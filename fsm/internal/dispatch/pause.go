@@ -111,6 +111,11 @@ func (d *Dispatcher) LiftPauses(kind uint32, l *fsmpb.Limit) (lifted int) {
 	return lifted
 }
 
+// HasPause reports whether a handler or an operator has paused a kind in a partition.
+func (d *Dispatcher) HasPause(kind uint32, part uint64) bool {
+	return d.pausedUntil(kind, d.partitionName(part)) > d.state.NowMS
+}
+
 // HasReportedPause reports whether a handler has paused a kind in a partition.
 func (d *Dispatcher) HasReportedPause(kind uint32, part uint64) bool {
 	return d.pauses[pauseKey{kind, d.partitionName(part)}] > d.state.NowMS

@@ -66,14 +66,24 @@ type Attempt struct {
 	Fence record.Fence
 	Why   AttemptEnd
 	Err   *fsmpb.Error // nil if Why says everything
+	// EndsStreak is set if the task has since been delayed by something other than an error: a
+	// snooze, a rate limit, a hold or a pause. See lease.EndStreak.
+	EndsStreak bool
 }
+
+// endsStreakBit stores Attempt.EndsStreak in the byte of Why.
+const endsStreakBit = 0x80
 
 // InterruptedIn reports whether the attempt belongs to a round of its job, and was interrupted.
 func (a *Attempt) InterruptedIn(round uint32) bool { return a.Round == round && a.Why.Interrupted() }
 
 func (a *Attempt) Encode() []byte {
 	e := record.NewEncoder(64 + len(a.Worker) + len(a.Err.GetMessage()) + len(a.Err.GetStack()))
-	e.Byte(byte(a.Why))
+	why := byte(a.Why)
+	if a.EndsStreak {
+		why |= endsStreakBit
+	}
+	e.Byte(why)
 	e.Fence(a.Fence)
 	encodeRun(&e, a.Run)
 	e.Bool(a.Err != nil)
@@ -95,7 +105,9 @@ func (a *Attempt) Encode() []byte {
 
 func DecodeAttempt(b []byte) *Attempt {
 	d := record.NewDecoder("attempt", b)
-	a := &Attempt{Why: AttemptEnd(d.Byte()), Fence: d.Fence(), Run: decodeRun(d)}
+	why := d.Byte()
+	a := &Attempt{Why: AttemptEnd(why &^ endsStreakBit), Fence: d.Fence(), Run: decodeRun(d)}
+	a.EndsStreak = why&endsStreakBit != 0
 	if d.Bool() {
 		a.Err = &fsmpb.Error{Type: d.Str(), Message: d.Str(), Stack: d.Str()}
 		if len(d.Rest) > 0 {

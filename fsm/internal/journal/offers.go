@@ -77,6 +77,7 @@ func (a attempt) hold(h *job.Journal, entry uint64, reason string, inStep bool) 
 	if x.InStep {
 		delay = dag.MaxDurationMS
 	}
+	lease.EndStreak(t, a.j, a.ref, a.task())
 	lease.EnterRetry(t, a.j, a.ref, a.task(), t.Now+delay)
 }
 

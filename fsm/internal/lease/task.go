@@ -43,6 +43,9 @@ func FireRetry(t *txn.Tx, ref record.TaskRef) {
 	if overdue {
 		tk.Placement = job.Expedited
 	}
+	if IsPaused(t, j, ref, tk) {
+		EndStreak(t, j, ref, tk)
+	}
 }
 
 // StopWaiting ends the wait of a WAITING step without a result, and tells the features. The caller

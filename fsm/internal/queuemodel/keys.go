@@ -173,6 +173,12 @@ func (c *Cluster) release(mode Mode) {
 }
 
 func (c *Cluster) leaveKey(j *Job) {
+	if k := c.debounced; k != nil && k.holder == j {
+		k.stopping = c.stillRuns(j.ID)
+		if !k.stopping {
+			c.debounced = nil
+		}
+	}
 	switch k := c.unique[j.Mode]; {
 	case k == nil || j.Mode == Throttle:
 	case k.next == j:
@@ -190,7 +196,14 @@ func (c *Cluster) leaveKey(j *Job) {
 }
 
 func (c *Cluster) retakeKey(j *Job) bool {
-	if j.Mode == "" || j.Mode == Throttle || j.Mode == Debounce {
+	if j.Mode == "" || j.Mode == Throttle {
+		return true
+	}
+	if j.Mode == Debounce {
+		if c.debounced != nil && c.debounced.holder.ID != j.ID {
+			return false
+		}
+		c.debounced = &uniqueKey{holder: j}
 		return true
 	}
 	if k := c.unique[j.Mode]; k != nil && j.Mode == Wait {

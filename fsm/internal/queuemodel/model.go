@@ -49,6 +49,7 @@ type Cluster struct {
 	idempotent map[string]*idempotencyKey
 	unique     map[Mode]*uniqueKey // one key for each mode
 	merged     map[string]string   // the job that each debounced submission was merged into
+	debounced  *uniqueKey          // the debounced job that has started and not yet stopped, or nil
 }
 
 // New returns a cluster with open batches and no jobs.
@@ -64,7 +65,17 @@ func New(batches ...string) *Cluster {
 // Tick lets one unit of time pass.
 func (c *Cluster) Tick() {
 	c.now++
+	if k := c.debounced; k != nil && k.stopping && !c.stillRuns(k.holder.ID) {
+		c.debounced = nil
+	}
 	for mode, k := range c.unique { // Order-independent: keys do not affect each other.
+		if mode == Debounce && k.until <= c.now {
+			if c.debounced != nil {
+				k.holder.due = c.now + 1
+				continue
+			}
+			c.debounced = &uniqueKey{holder: k.holder}
+		}
 		if (k.until != 0 && k.until <= c.now) || (k.stopping && !c.stillRuns(k.holder.ID)) {
 			c.rememberMerged(k)
 			c.release(mode)

@@ -39,12 +39,17 @@ func replaceRunning(t *txn.Tx, s *schedule, a *progress, at int64) bool {
 	if !cancelRunning(t, s, a) {
 		return false
 	}
-	if !busy(t, a) {
-		submitRun(t, s, a, at, TickJob(s.namespace, s.name, at), TickFired)
-		return true
-	}
-	wait(t, a, at)
+	startWhenIdle(t, s, a, at)
 	return true
+}
+
+// startWhenIdle starts a run, or makes it wait until the schedule's jobs have settled and stopped.
+func startWhenIdle(t *txn.Tx, s *schedule, a *progress, at int64) {
+	if busy(t, a) {
+		wait(t, a, at)
+		return
+	}
+	submitRun(t, s, a, at, TickJob(s.namespace, s.name, at), TickFired)
 }
 
 // cancelRunning cancels a schedule's unfinished jobs, oldest first, except those of backfills. It

@@ -87,6 +87,7 @@ func FireTick(t *txn.Tx, id ScheduleID) {
 	}
 	a.due, a.dirty = 0, true
 	if catchUpWaits(t, s, a) {
+		failBlockers(t, s, a) // the waiting run is due
 		armAt(t, s, a, now+catchUpRecheckMS)
 		return
 	}
@@ -117,6 +118,9 @@ func FireTick(t *txn.Tx, id ScheduleID) {
 		submitRun(t, s, a, at, TickJob(s.namespace, s.name, at), TickFired)
 	case s.overlap == fsmpb.Overlap_OVERLAP_QUEUE_ONE && a.waiting == 0:
 		wait(t, a, at)
+	case failBlockers(t, s, a):
+		dropWaiting(t, a)
+		startWhenIdle(t, s, a, at)
 	default:
 		skippedTick(t, a, at, skipReason(t, a))
 	}

@@ -18,6 +18,9 @@ func (c Checker) CheckJob(j *job.Job) (held bool) {
 		return false
 	}
 	h := UniqueHash(j.Namespace, j.Plan.Graph.Name, u)
+	if running := c.key(runningHash(h)); running.Holder == j.ID && !running.draining {
+		h = runningHash(h)
+	}
 	k := c.key(h)
 	place, queued := placeOf(c.Machine.Stored(), j)
 	switch {

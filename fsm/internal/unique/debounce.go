@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
@@ -38,12 +39,9 @@ func debounce(
 	if t.Since(meta.VersionQueueRules) {
 		manage.DropTaskInputs(t, j) // overridden task inputs would hide the new input
 	}
-	if due := debounceDue(t.Now, k.since, u); due > t.Now && j.NotBefore != due {
-		t.ClearTimer(j.NotBefore, record.TimerStartJob, record.TaskRef{Job: j.ID})
-		workflow.ClearJobTimeouts(t, j)
-		workflow.SetStartTime(t, j, due)
-		workflow.SetJobTimeouts(t, j)
-		t.SetTimer(due, record.TimerStartJob, record.TaskRef{Job: j.ID})
+	if due := debounceDue(t.Now, k.since, u); due > t.Now {
+		k.started = false
+		moveStart(t, j, due)
 	}
 	if len(k.merged) == mergedMax {
 		k.merged = k.merged[1:]
@@ -52,6 +50,70 @@ func debounce(
 	setKey(t, h, k)
 	t.MarkChanged(j)
 	return deduplicated(t, c, graph, j.ID), true
+}
+
+// moveStart changes the start time of a debounced job that has not started.
+func moveStart(t *txn.Tx, j *job.Job, due int64) {
+	if j.NotBefore == due {
+		return
+	}
+	t.ClearTimer(j.NotBefore, record.TimerStartJob, record.TaskRef{Job: j.ID})
+	workflow.ClearJobTimeouts(t, j)
+	workflow.SetStartTime(t, j, due)
+	workflow.SetJobTimeouts(t, j)
+	t.SetTimer(due, record.TimerStartJob, record.TaskRef{Job: j.ID})
+}
+
+// From VersionDebounceOrder, a job that starts exchanges its debounce key for a second one, the
+// running key, which it holds until it has settled. While that is held, the next job postpones its
+// start, so it keeps absorbing submissions. Otherwise the older input could be processed last.
+//
+// The next job polls for a backoff of the older one. A hook would spare those timers, but any change
+// in a family can leave it with nothing but backoffs.
+
+// The polling interval is a quarter of the wait so far, within these limits.
+const (
+	olderPollMinMS = 250
+	olderPollMaxMS = 60_000
+)
+
+func runningHash(h record.KeyHash) record.KeyHash { return record.KeyHashOf("running", string(h[:])) }
+
+// startDebounced is called when the holder j of a debounce key is due. It reports whether j must
+// wait for an older job, which it cancels if that is in a backoff.
+func startDebounced(t *txn.Tx, j *job.Job, h record.KeyHash, k *uniqueKey) (waits bool) {
+	older := readKey(t, runningHash(h))
+	if older != nil && older.draining && !stillDraining(t, older) {
+		dropKey(t, runningHash(h), older)
+		older = nil
+	}
+	if older == nil {
+		rememberMerged(t, h, k, j.Namespace)
+		dropKey(t, h, k)
+		if t.Since(meta.VersionDebounceOrder) {
+			setKey(t, runningHash(h), &uniqueKey{Holder: j.ID})
+		}
+		return false
+	}
+	k.started = true
+	setKey(t, h, k)
+	if older.draining {
+		moveStart(t, j, max(older.until, t.Now+1)) // when that key is checked next
+		return true
+	}
+	moveStart(t, j, t.Now+min(max((t.Now-k.since)/4, olderPollMinMS), olderPollMaxMS))
+	if manage.NewSurvey(t).OnlyBacksOff(t.Job(older.Holder)) {
+		// j exists already, so it cannot take the older job's place in a batch.
+		replace(t, older.Holder, j.ID, func(*txn.Tx, *job.Job, record.JobID) {})
+	}
+	return true
+}
+
+// wakeDebounced lets the job that has postponed its start for the settled job older check again.
+func wakeDebounced(t *txn.Tx, older *job.Job) {
+	if k := readKey(t, hashOf(older)); k != nil && k.started {
+		moveStart(t, t.Job(k.Holder), t.Now+1)
+	}
 }
 
 // debounceDue returns when a debounced job starts: one period after the last submission, but no

@@ -53,8 +53,8 @@ func startPeriod(t *txn.Tx, h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
 	}
 }
 
-// JobDue is called when a job's start time has come. It releases a debounce key, and reports
-// whether the job must wait for the holder of its key.
+// JobDue is called when a job's start time has come. It reports whether the job must wait for
+// another job of its key.
 func JobDue(t *txn.Tx, j *job.Job) (held bool) {
 	u := j.Opts.Unique
 	if u == nil || (u.Mode != fsmpb.Unique_DEBOUNCE && !mayWait(t, u)) {
@@ -67,8 +67,7 @@ func JobDue(t *txn.Tx, j *job.Job) (held bool) {
 		return false
 	}
 	if u.Mode == fsmpb.Unique_DEBOUNCE && k.Holder == j.ID {
-		rememberMerged(t, h, k, j.Namespace)
-		dropKey(t, h, k)
+		return startDebounced(t, j, h, k)
 	}
 	return k.Next == j.ID
 }
@@ -113,12 +112,16 @@ func JobStarted(t *txn.Tx, j *job.Job) {
 // MayReopen rejects the retry of a job while another job holds its key.
 func MayReopen(r reader, j *job.Job, workflow string) *refusal.Refusal {
 	u := j.Opts.Unique
-	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
+	if u.Mode == fsmpb.Unique_THROTTLE {
 		return nil
+	}
+	h, k := findKey(r, j.Namespace, workflow, u)
+	if u.Mode == fsmpb.Unique_DEBOUNCE {
+		k = readKey(r, runningHash(h))
 	}
 	// An ended job that still holds the key is either draining or being compensated. In the second
 	// case package compensation rejects its retry.
-	if _, k := findKey(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || (k.draining && k.awaited())) {
+	if k != nil && (k.Holder != j.ID || (k.draining && k.awaited())) {
 		if k.Holder == j.ID && k.Next.IsZero() {
 			return refusal.New(refusal.CodeExists, "%d jobs are waiting for the unique key %q", k.queue.count, u.Key)
 		}
@@ -173,16 +176,19 @@ func FamilyResumed(t *txn.Tx, top *job.Job) {
 
 func reacquire(t *txn.Tx, j *job.Job, started bool) {
 	u := j.Opts.Unique
-	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
+	isDebounced := u.Mode == fsmpb.Unique_DEBOUNCE
+	if u.Mode == fsmpb.Unique_THROTTLE || (isDebounced && !t.Since(meta.VersionDebounceOrder)) {
 		return
 	}
-	h := hashOf(j)
+	h := heldHash(j)
 	k := &uniqueKey{Holder: j.ID, started: started}
 	if old := readKey(t, h); old != nil && (old.draining || j.HasRetriedMembers(t)) {
 		dropKey(t, h, old)
 		k.queue = old.queue
 	}
-	startPeriod(t, h, k, u)
+	if !isDebounced {
+		startPeriod(t, h, k, u)
+	}
 	setKey(t, h, k)
 }
 
@@ -216,11 +222,16 @@ func JobSettled(t *txn.Tx, j *job.Job, canceling CancelCheck) {
 	if !t.Since(meta.VersionSettled) || j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
 		return
 	}
-	h := hashOf(j)
+	h := heldHash(j)
 	k := readKey(t, h)
-	holds := k != nil && k.Holder == j.ID && !k.draining
-	if holds && !beginDraining(t, j, h, k, canceling) {
+	if k == nil || k.Holder != j.ID || k.draining {
+		return
+	}
+	if !beginDraining(t, j, h, k, canceling) {
 		release(t, h, k)
+	}
+	if j.Opts.Unique.Mode == fsmpb.Unique_DEBOUNCE {
+		wakeDebounced(t, j)
 	}
 }
 
@@ -280,6 +291,8 @@ func beginDraining(t *txn.Tx, j *job.Job, h record.KeyHash, k *uniqueKey, cancel
 	var stopping []record.JobID
 	busy := false
 	switch g := j.Plan.Graph; {
+	case u.Mode == fsmpb.Unique_DEBOUNCE:
+		stopping = manage.StoppingJobs(t, j.ID)
 	case locks(u, k):
 		stopping = stoppingBelow(t, j)
 		cancels := j.State != record.JobSuccess || g.Races() || len(g.FunctionSteps()) > 0
@@ -324,13 +337,13 @@ func (k *uniqueKey) claimant() record.JobID {
 	return k.Holder
 }
 
-// HeldByOlder reports whether j is a keep-latest job whose key an older job holds. A redrive waits
-// for that job, so that the newest input runs last.
+// HeldByOlder reports whether an older job holds the key of a keep-latest or debounced job j. A
+// redrive waits for that job, so that the newest input runs last.
 func HeldByOlder(t *txn.Tx, j *job.Job) bool {
-	if j.Opts.Unique.GetMode() != fsmpb.Unique_KEEP_LATEST {
+	if mode := j.Opts.Unique.GetMode(); mode != fsmpb.Unique_KEEP_LATEST && mode != fsmpb.Unique_DEBOUNCE {
 		return false
 	}
-	k := readKey(t, hashOf(j))
+	k := readKey(t, heldHash(j))
 	if k == nil || k.Holder == j.ID || !k.Next.IsZero() {
 		return false
 	}

@@ -149,9 +149,15 @@ type KeyQueue struct {
 // LineOf returns the queue of the key of a job, and reports whether the job waits for the key.
 // Precondition: the job has a unique key.
 func LineOf(r job.Reader, j *job.Job, workflow string) (l KeyQueue, waits bool) {
-	k := readKey(r, UniqueHash(j.Namespace, workflow, j.Opts.Unique))
+	h := UniqueHash(j.Namespace, workflow, j.Opts.Unique)
+	k := readKey(r, h)
 	if k == nil {
 		return l, false
+	}
+	if j.Opts.Unique.Mode == fsmpb.Unique_DEBOUNCE && k.started && k.Holder == j.ID {
+		if older := readKey(r, runningHash(h)); older != nil {
+			return KeyQueue{Holder: older.Holder}, true
+		}
 	}
 	l = KeyQueue{Holder: k.Holder, Waiting: k.queue.count}
 	if k.draining {

@@ -38,7 +38,7 @@ const mergedMax = 32
 type uniqueKey struct {
 	Holder  record.JobID
 	Next    record.JobID   // waits for the holder to release the key; see mayWait
-	started bool           // KEEP_LATEST: the holder has started
+	started bool           // KEEP_LATEST: the holder has started; DEBOUNCE: it waits for an older job
 	until   int64          // when the key's timer fires, in elapsed time
 	since   int64          // DEBOUNCE: time of the first submission; while draining: when that began
 	merged  []record.JobID // DEBOUNCE: the merged submissions; while draining: the jobs that still run
@@ -157,6 +157,14 @@ func HolderOf(t *txn.Tx, namespace, workflow, key string) (id record.JobID, ok b
 // hashOf returns the hash of the key that a job was submitted with.
 func hashOf(j *job.Job) record.KeyHash {
 	return UniqueHash(j.Namespace, j.Plan.Graph.Name, j.Opts.Unique)
+}
+
+// heldHash returns the hash of the key that a job holds while it runs.
+func heldHash(j *job.Job) record.KeyHash {
+	if j.Opts.Unique.Mode == fsmpb.Unique_DEBOUNCE {
+		return runningHash(hashOf(j))
+	}
+	return hashOf(j)
 }
 
 func readKey(r reader, h record.KeyHash) *uniqueKey {

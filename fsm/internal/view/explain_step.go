@@ -186,7 +186,7 @@ func (x *explainer) jobHeld() bool {
 			x.add(Reason{Why: WhyKeyHeld, Text: "the key is kept until the bulk operation or batch " +
 				line.Cancellation.String() + ", which is canceling jobs, has examined the next in line"})
 		}
-		if waits {
+		if waits && u.Unique.Mode != fsmpb.Unique_DEBOUNCE { // the start time of a debounced job is its next check
 			x.add(Reason{Why: WhyScheduled, Text: "the job is not due yet", UntilMS: start})
 		}
 		return true

@@ -67,6 +67,7 @@ func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, policy *dag.Retry, catch func(*fs
 	}
 	if c.Snooze || c.RateLimitedMs > 0 { // a later rejection says nothing about this attempt
 		uncertaineffect.Note(t, j, ref, uncertaineffect.Failed)
+		lease.EndStreak(t, j, ref, tk)
 	}
 	if c.Snooze {
 		t.Env.State.Snoozes++

@@ -127,7 +127,8 @@ func (f *uniqueFold) submission(e event, k uniqueKey, u *fsmpb.Unique) {
 		case k.mode == fsmpb.Unique_KEEP_LATEST, u.OnConflict != fsmpb.Unique_EXISTING:
 			broken("a submission returned job %s, which its mode does not allow", e.job)
 		case f.merged[fsm.JobID(e.submit.Job)] == e.job: // a repetition gets its first answer, even after that job has started
-		case e.job != c.holder, !held && !e.more:
+		// A debounced job also absorbs submissions after its quiet period, while it waits for an older job.
+		case e.job != c.holder, !held && !e.more && k.mode != fsmpb.Unique_DEBOUNCE:
 			broken("a submission returned job %s, which does not hold the key", e.job)
 		case k.mode == fsmpb.Unique_DEBOUNCE:
 			f.merged[fsm.JobID(e.submit.Job)] = e.job
