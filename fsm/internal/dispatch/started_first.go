@@ -56,9 +56,15 @@ func (p *LanePosition) KeptPrefix() []byte {
 	return key
 }
 
-// KeptKey returns a task's key in the index of kept places.
+// KeptKey returns a task's key in the index of kept places. It is small enough to be inlined, which
+// keeps the key on its caller's stack.
 func (p *LanePosition) KeptKey(ref record.TaskRef) []byte {
-	return AppendKeptItem(p.KeptPrefix(), p.keptItem(ref))
+	return p.appendKeptKey(record.NewKey(record.TagKeptPlace), ref)
+}
+
+func (p *LanePosition) appendKeptKey(tag []byte, ref record.TaskRef) []byte {
+	lane := record.KeyLane(p.Queue, p.Kind, p.Part, p.Priority)
+	return AppendKeptItem(append(tag, lane[1:]...), p.keptItem(ref))
 }
 
 // AppendKeptItem completes a key that begins with a KeptPrefix.
@@ -259,7 +265,12 @@ func (d *Dispatcher) firstKept(q *Queue, l *Lane, seq uint64, free []*SlotGroup)
 		first = pick{lane: h.lane, head: head, slots: taker, rank: h.lane.rank(head, q.Ageing())}
 		return false
 	}
-	for priority := uint8(1); priority <= l.priority && first.lane == nil; priority++ {
+	// Most queues use one priority, so searching for each of the others would be wasted on every grant.
+	priority := uint8(1)
+	if least, ok := q.keptHeads.Min(); ok && least.part == l.part.StoredID() {
+		priority = least.priority
+	}
+	for ; priority <= l.priority && first.lane == nil; priority++ {
 		from := keptHead{part: l.part.StoredID(), priority: priority}
 		to := from
 		to.item.Major = seq + 1

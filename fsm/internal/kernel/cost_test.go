@@ -37,7 +37,7 @@ var costs = map[string]cost{
 	"submit, bounded":   {log: 371, keys: 2, state: 352, allocs: 5.2},
 	"submit, with keys": {log: 393, keys: 4, state: 470, allocs: 11.4},
 	"complete, next":    {log: 47, keys: 6, state: 763, allocs: 8.5},
-	"step of a chain":   {log: 49, keys: 7, state: 661, allocs: 6.4},
+	"step of a chain":   {log: 49, keys: 4.3, state: 465, allocs: 8},
 	"shard of a map":    {log: 40, keys: 5.2, state: 222, allocs: 9.3},
 }
 
@@ -147,6 +147,7 @@ func costOfSubmit(t *testing.T, with func(*fsmpb.SubmitJob), before ...*fsmpb.Co
 // costOfChain measures a completion together with the grant that follows it.
 func costOfChain(t *testing.T, steps int) cost {
 	x, graph := newMeter(t), dag.Encode(fsmtest.Chain(t, steps))
+	x.apply(kernel.FinishUpgrade(meta.Version)) // so that the queue has its default order
 	for range 2*costRounds/steps + 2 {
 		x.apply(fsmtest.BenchSubmits(fsmtest.BenchBatch, graph)...)
 	}
