@@ -29,8 +29,7 @@ func TestPython_ThePageRuns(t *testing.T) {
 	for _, file := range []string{"tasks.py", "submit.py", "shop.py", "test_shop.py"} {
 		code += read(t, "examples/python/"+file)
 	}
-	pages := read(t, "python.md") + read(t, "reference/older-forms.md")
-	blocks := pythonBlock.FindAllStringSubmatch(pages, -1)
+	blocks := pythonBlock.FindAllStringSubmatch(read(t, "python.md"), -1)
 	if len(blocks) < 4 {
 		t.Errorf("the page shows %d pieces of Python", len(blocks))
 	}
@@ -60,8 +59,8 @@ func TestPython_AWorkerAndAClientShowTheirToken(t *testing.T) {
 	t.Parallel()
 	const program = `
 import base64, hashlib, threading
-from fanfold import Client, Error, Worker, task
-double = task("double")(lambda n: 2 * n)
+from fanfold import Client, Error, Task, Worker
+double = Task("double", lambda n: 2 * n)
 Client().nodes.call("CreateToken", {"name": "root", "role": "admin", "sha256": base64.b64encode(hashlib.sha256(b"ff_root").digest()).decode()}, 60)
 try:
     Client().submit(double, 1)

@@ -6,7 +6,7 @@ from decimal import Decimal
 
 from fanfold import App, Context, chord
 
-app = App("shop", strict_stops=True)
+app = App("shop")
 
 
 @dataclass

@@ -1,7 +1,9 @@
-from fanfold import Client, Permanent, Retry, Worker, current, task
+from fanfold import App, Permanent, Retry, current
+
+app = App()
 
 
-@task("words.count", retry=Retry(attempts=5, first=1.0))
+@app.task(name="words.count", retry=Retry(attempts=5, first=1.0))
 def count(text: str) -> int:
     if not text.strip():
         raise Permanent("there is no word")
@@ -9,12 +11,12 @@ def count(text: str) -> int:
     return len(text.split())
 
 
-@task("words.total")
+@app.task(name="words.total")
 def total(counts: list[int]) -> int:
     return sum(counts)
 
 
-@task("words.slow", queue="slow", timeout=600)
+@app.task(name="words.slow", queue="slow", time_limit=600)
 def slow(texts: list[str]) -> int:
     words = 0
     for i, text in enumerate(texts):
@@ -25,5 +27,4 @@ def slow(texts: list[str]) -> int:
 
 
 if __name__ == "__main__":
-    with Client() as client:
-        Worker(client, [count, total, slow], slots={"default": 8, "slow": 2}).run()
+    app.worker(slots={"default": 8, "slow": 2}).run()

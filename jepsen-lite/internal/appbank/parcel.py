@@ -10,7 +10,9 @@ import sys
 import time
 from contextlib import closing
 
-from fanfold import Client, Worker, Workflow, task
+from fanfold import App, Client, Retry, Worker, Workflow
+
+app = App()
 
 PACKED = 1
 SHIPPED = 2
@@ -31,12 +33,12 @@ def advance(order: int, status: int) -> int:
     return order
 
 
-@task("pack")
+@app.task(name="pack", retry=Retry())
 def pack(order: int) -> int:
     return advance(order, PACKED)
 
 
-@task("ship")
+@app.task(name="ship", retry=Retry())
 def ship(order: int) -> int:
     return advance(order, SHIPPED)
 

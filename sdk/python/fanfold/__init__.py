@@ -51,9 +51,8 @@ from ._retry import Retry
 from ._schedules import ScheduleStatus
 from ._step import Condition, Step
 from ._submission import Debounce, KeepLatest, Throttle, Unique
-from ._task import Task, task
+from ._task import Task
 from ._values import new_id
-from ._warnings import ValueWarning
 from ._worker import Worker
 
 __all__ = [
@@ -113,7 +112,6 @@ __all__ = [
     "TooLarge",
     "Unavailable",
     "Unique",
-    "ValueWarning",
     "WaitOver",
     "Worker",
     "Workflow",
@@ -123,5 +121,4 @@ __all__ = [
     "group",
     "new_id",
     "shared_task",
-    "task",
 ]

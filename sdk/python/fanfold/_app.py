@@ -94,24 +94,14 @@ def _place(function: Callable[..., Any]) -> tuple[str, str]:
 class App(ExplainsMissing, _Registry):
     """An application's tasks and hooks. Its addresses and options are those of Client.
 
-    Create it as App(strict_stops=True), or a task that catches Exception swallows its cancellation.
     It connects at first use, so importing a module of tasks needs no cluster.
-
-    strict_stops: `except Exception` in a task does not catch the Stopped of a cancellation, a
-        shutdown or a lost lease. `except Stopped` and `finally` still run.
     """
 
     def __init__(
-        self,
-        name: str = "",
-        addresses: str | Sequence[str] | None = None,
-        *,
-        strict_stops: bool = False,
-        **options: Any,
+        self, name: str = "", addresses: str | Sequence[str] | None = None, **options: Any
     ) -> None:
         super().__init__(name, lambda: self.client)
         self.hooks = Hooks()
-        self._strict_stops = strict_stops
         self.control = Control(self)
         self._settings: dict[str, Any] = {}
         self._client: Client | None = None
@@ -172,12 +162,7 @@ class App(ExplainsMissing, _Registry):
 
     def worker(self, **options: Any) -> Worker:
         """A Worker for all tasks and their queues, with reused threads unless `pool` is given."""
-        defaults: dict[str, Any] = {
-            "pool": "threads",
-            "all_queues": "slots" not in options,
-            "hooks": self.hooks,
-            "strict_stops": self._strict_stops,
-        }
+        defaults: dict[str, Any] = {"pool": "threads", "hooks": self.hooks}
         return Worker(self.client, self.tasks, **(defaults | options))
 
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import functools
 import inspect
-import logging
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime, timezone
 from typing import Any, Generic, NoReturn, ParamSpec, TypeVar
 
@@ -17,7 +17,7 @@ from ._async_result import AsyncResult
 from ._canvas import Signature
 from ._celery_names import ExplainsMissing, reject_options, warn_of_celery_names
 from ._client import Client
-from ._context import NoEffect, Permanent, RetryAfter, running
+from ._context import NoEffect, Permanent, RetryAfter, Stopped, running
 from ._convert import convert
 from ._eager import EagerResult
 from ._errback import ERRBACK_WORKFLOW, Request, errback_arguments
@@ -25,13 +25,13 @@ from ._errors import BadArguments, Invalid
 from ._expiry import submit_expiring
 from ._graph import graph_of
 from ._job import STATE_VIEW, Job
+from ._outcome import DIRECTIVES
 from ._parameters import Arguments, Parameters
 from ._retry import MAX_ATTEMPTS
 from ._submission import decoder_of
 from ._task import Task, by_reference
 from ._task_options import not_negative, submit_options
 from ._values import Span, instant
-from ._warnings import warn_once
 
 P = ParamSpec("P")
 R = TypeVar("R")  # the job's result
@@ -149,7 +149,10 @@ class AppTask(ExplainsMissing, Generic[P, Returned, R]):
         max_retries: int | None = None,
         **unknown: NoReturn,
     ) -> NoReturn:
-        """Ends this attempt by raising RetryAfter, or Permanent if no retries are left."""
+        """Ends this attempt by raising RetryAfter, or Permanent if no retries are left.
+
+        As in Celery, the task is retried even if it catches RetryAfter.
+        """
         reject_options("retry", unknown)
         exc = exc or sys.exc_info()[1]
         context = running.get(None)
@@ -183,7 +186,7 @@ class AppTask(ExplainsMissing, Generic[P, Returned, R]):
         if self.max_retries is not None and raised > self.max_retries + 1:
             again._max_attempts = raised
         if context:
-            context._retrying.add(self.name)
+            context._retrying[self.name] = again
         raise again from exc
 
     def _errback_parameters(self, told: int) -> Parameters:
@@ -210,7 +213,8 @@ class AppTask(ExplainsMissing, Generic[P, Returned, R]):
     def _run(self, doc: Any) -> Any:
         if (call := self._arguments(doc)) is None:
             return None
-        result = self._function(*self._bound, *call[0], **call[1])
+        with self._keeping_retry():
+            result = self._function(*self._bound, *call[0], **call[1])
         # A plain decorator around `async def` returns a coroutine.
         return self._awaited(result) if inspect.iscoroutine(result) else self._encode(result)
 
@@ -219,17 +223,27 @@ class AppTask(ExplainsMissing, Generic[P, Returned, R]):
         return await result if inspect.iscoroutine(result) else result
 
     async def _awaited(self, coroutine: Any) -> Any:
-        return self._encode(await coroutine)
+        with self._keeping_retry():
+            result = await coroutine
+        return self._encode(result)
+
+    @contextlib.contextmanager
+    def _keeping_retry(self) -> Iterator[None]:
+        """Raises a retry that the task has caught, unless it has then chosen another outcome."""
+        context = running.get(None)
+        retrying = context._retrying if context else {}
+        try:
+            yield
+        except (*DIRECTIVES, Stopped):
+            raise
+        except Exception:
+            if self.name not in retrying:
+                raise
+        if self.name in retrying:
+            raise retrying[self.name]
 
     def _encode(self, result: Any) -> Any:
         c = running.get(None)
-        if c and self.name in c._retrying:
-            lost = (
-                f"task {self.name} has caught the exception of self.retry, so it is not retried: "
-                "let fanfold.RetryAfter pass"
-            )
-            warn_once(lost)
-            c.log(lost, logging.WARNING)
         if c and self.definition._ignores_result and c.workflow == c.step == self.name:
             return None  # as in Celery, a later step still gets it
         try:

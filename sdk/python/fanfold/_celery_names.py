@@ -58,6 +58,7 @@ _EQUIVALENTS = {
     "parent children results completed_count": "a canvas is one job: use job.status().steps",
     "set": "pass the options to apply_async, or set them on each signature",
     "immutable": "use task.si",
+    "strict_stops": "remove it: stops are always strict",
 }
 # A task may use these only on a rare path, such as its last retry.
 _MISSING_IN_TASKS = ("called_directly", "MaxRetriesExceededError")

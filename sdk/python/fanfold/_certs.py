@@ -23,6 +23,8 @@ def target(
     folder = os.environ.get("FANFOLD_TLS", "") if certificates is None else certificates
     if addresses is None:
         addresses = os.environ.get("FANFOLD_ADDR") or None
+    elif not addresses:
+        raise Invalid("the address is empty: pass the host:port of a node, or None for FANFOLD_ADDR")
     name = os.environ.get("FANFOLD_CONTEXT", "")
     if addresses is None and name:
         kept = _context(name)

@@ -24,7 +24,16 @@ from ._queues import Limits, Queues
 from ._registered import Registered
 from ._results import wait_for_result
 from ._schedules import Schedules
-from ._submission import Decoder, Graph, Unit, decoder_of, graph_or_name, input_of, job_message
+from ._submission import (
+    Decoder,
+    Graph,
+    Unit,
+    decoder_of,
+    graph_or_name,
+    input_of,
+    job_message,
+    key_of,
+)
 from ._task import HasTask, In, Out, Task
 from ._values import INLINE_MAX, Span, base, document, instant, millis, name, new_id, value_of
 from ._warnings import warn_once
@@ -191,7 +200,7 @@ class Client:
         job: str = "",
         job_key: str = "",
         about: str | int | None = None,
-        key: str = "",
+        key: str | None = None,
         by: str = "",
     ) -> str | None:
         """Sends a signal to a job by its ID or key, or to whichever job waits for a subject.
@@ -205,7 +214,7 @@ class Client:
             "job_key": job_key,
             "subject": "" if about is None else str(about),
             "value": base(document(value, "the signal's value")),
-            "key": key or "~" + secrets.token_hex(16),
+            "key": key_of(key, "the idempotency key") or "~" + secrets.token_hex(16),
             "by": by,
         }
         return self.call("SendSignal", message).get("id") or None

@@ -72,7 +72,7 @@ class Snooze(Error):
 class Stopped(Error):
     """The task must stop. `cause` is canceled, timeout, lost or draining.
 
-    With strict_stops, `except Exception` and `except Error` catch it only for a timeout.
+    `except Exception` and `except Error` catch it only for a timeout.
     """
 
     def __init__(self, cause: str) -> None:
@@ -97,10 +97,10 @@ class _WithoutException(type):
 
 
 class _StrictStopped(Stopped, metaclass=_WithoutException):
-    """A stop under strict_stops.
+    """A stop other than a timeout, which a catch-all handler must not take for a failure.
 
-    A plain BaseException would also pass `except Stopped`, so the option would silently disable
-    the cleanup of correct tasks. It repeats the public members that it no longer inherits.
+    A plain BaseException would also pass `except Stopped`, which SoftTimeLimitExceeded shares with
+    it. It repeats the public members that it no longer inherits.
     """
 
     code = ""
@@ -114,7 +114,6 @@ class StopSignal:
 
     def __init__(self) -> None:
         self.cause = ""
-        self.strict = False  # see strict_stops
         self.seen = False  # the task has noticed, so an error that follows may be its reaction
         self.raised = False  # the task's code was cut short by Stopped or by a cancellation
         self._gate = threading.Lock()
@@ -139,7 +138,7 @@ class StopSignal:
         self.seen = self.raised = True
         if self.cause == "timeout":
             return SoftTimeLimitExceeded()
-        return _StrictStopped(self.cause) if self.strict else Stopped(self.cause)
+        return _StrictStopped(self.cause)
 
 
 class Host(Protocol):
@@ -173,8 +172,8 @@ class Context:
     _crashes: int = 0  # included in `attempt`
     _max_attempts: int = 0
     _sent_by_name: bool = False  # see CALL_HEADER
-    # The tasks whose self.retry has raised RetryAfter in this attempt.
-    _retrying: set[str] = field(default_factory=set, repr=False, compare=False)
+    # What self.retry has raised in this attempt, by task, in case the task catches it.
+    _retrying: dict[str, RetryAfter] = field(default_factory=dict, repr=False, compare=False)
 
     @property
     def last_attempt(self) -> bool:

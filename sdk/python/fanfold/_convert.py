@@ -20,7 +20,6 @@ from ._models import model
 from ._numbers import with_floats
 from ._records import record, typed_dict
 from ._scalars import SCALARS, Converter, Mismatch, scalar
-from ._warnings import warn_value
 
 _COLLECTIONS: dict[Any, type] = {
     **{kind: kind for kind in (list, set, frozenset, collections.deque)},
@@ -35,7 +34,7 @@ _Variables = Mapping[Any, Converter]  # the type arguments of a generic class
 
 
 def convert(what: str, direction: Callable[[Any], Any], value: Any) -> Any:
-    """Applies a converter's encode or decode, and names the value in its error or warnings."""
+    """Applies a converter's encode or decode, and names the value in its error."""
     losses: list[Loss] = []
     try:
         converted = collect(losses, direction, value)
@@ -45,8 +44,8 @@ def convert(what: str, direction: Callable[[Any], Any], value: Any) -> Any:
         raise BadArguments(f"{what}{e.path}: {e}{cause}") from None
     except RecursionError:
         raise BadArguments(f"{what} is nested too deeply, or contains itself") from None
-    for loss in dict.fromkeys(losses):
-        warn_value(f"{what}{loss.path}: {loss.problem}")
+    if losses:
+        raise BadArguments(f"{what}{losses[0].path}: {losses[0].problem}")
     return converted
 
 

@@ -4,7 +4,7 @@ The cluster passes JSON on, and the next worker cannot tell that a string was a 
 type hints are compared when the workflow is built. Only silent changes matter here: a result that
 does not fit at all fails the next task, and may never occur.
 
-A result gets a ValueWarning if it would stay in its encoded form, as a Decimal does in a string, or
+A result is rejected if it would stay in its encoded form, as a Decimal does in a string, or
 if the parameter's hint would turn it into an unrelated value. The other changes are only logged:
 they are often intended, as when a task without hints expects a dataclass of plain values as a dict.
 """

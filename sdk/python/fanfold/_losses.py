@@ -1,7 +1,6 @@
 """Collects what a conversion loses although it succeeds.
 
-A converter cannot warn by itself: it does not know its task, and a union also tries members that it
-does not choose.
+A converter cannot raise at once, because a union looks for the member that loses least.
 """
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ from typing import Any, NamedTuple
 
 class Loss(NamedTuple):
     problem: str  # never includes the value, which may be a secret
-    path: str = ""  # of fields only, so that all items of a list share one warning
+    path: str = ""  # of fields only
     misread: bool = False  # the JSON may be meant for another type
 
 

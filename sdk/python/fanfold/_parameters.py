@@ -22,7 +22,7 @@ from ._handover import change, is_object, joined, results
 from ._hints import alternatives, members, spelled
 from ._scalars import Converter
 from ._step import Step, has_step
-from ._warnings import warn_once, warn_value
+from ._warnings import warn_once
 
 Arguments = tuple[Sequence[Any], Mapping[str, Any]]
 _JSON_TYPES = (type(None), bool, int, float, str, list, dict)
@@ -95,9 +95,8 @@ class Parameters:
                 f"give the parameter the type hint {spelled(sent)}"
             )
             if found.wrong or found.encoded:
-                warn_value(problem)
-            else:
-                warn_once(problem)
+                raise BadArguments(problem)
+            warn_once(problem)
         return value
 
     def check_input(self, step: Step) -> None:

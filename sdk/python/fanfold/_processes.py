@@ -16,7 +16,6 @@ import time
 from dataclasses import dataclass
 
 from ._attempt import Attempt
-from ._caught_stop import advice
 from ._child import Child
 from ._errors import Error
 from ._forkserver import ForkServer, kill_group
@@ -97,9 +96,8 @@ class ProcessPool:
         for p in self._processes:
             if p.attempt is attempt:
                 cause = attempt.stop.cause or "draining"  # an at-most-once task gets no stop
-                if cause != "timeout" and not p.killed:  # it will not return, so cannot warn itself
-                    hint = advice(self._runner.strict_stops)
-                    _log.warning("killing %s, which has not stopped (%s)%s", attempt, cause, hint)
+                if cause != "timeout" and not p.killed:
+                    _log.warning("killing %s, which has not stopped (%s)", attempt, cause)
                 p.killed = True
                 kill_group(p.pid)
         return True

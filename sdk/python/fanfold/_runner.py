@@ -13,7 +13,6 @@ import time
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Any
 
-from ._caught_stop import warn_of_caught_stop
 from ._client import Client
 from ._context import Context, Discard, NoEffect, Permanent, running
 from ._errors import Error, Invalid, Unavailable
@@ -80,10 +79,7 @@ _DIRECT = Caller()
 
 
 class Runner:
-    def __init__(
-        self, client: Client, tasks: Mapping[str, Task[Any, Any]], hooks: Hooks, strict_stops: bool
-    ) -> None:
-        self.strict_stops = strict_stops
+    def __init__(self, client: Client, tasks: Mapping[str, Task[Any, Any]], hooks: Hooks) -> None:
         self.client, self.tasks, self.hooks = client, tasks, hooks
         self._packages = {_package(task) for task in tasks.values()}
         self.coroutines = {name for name, t in tasks.items() if inspect.iscoroutinefunction(t.run)}
@@ -91,7 +87,6 @@ class Runner:
 
     def run(self, message: Message, context: Context, caller: Caller = _DIRECT) -> Outcome:
         token = running.set(context)
-        context._stop.strict = self.strict_stops
         try:
             function, value = self._function(message), self._input(message)
             doc = b"null"  # if a hook swallows the error
@@ -113,7 +108,6 @@ class Runner:
     async def run_async(self, message: Message, context: Context) -> Outcome:
         """Like run, on a loop that other tasks share. Calls to the cluster must not block it."""
         running.set(context)
-        context._stop.strict = self.strict_stops
         try:
             function = self._function(message)
             value = (
@@ -198,7 +192,6 @@ class Runner:
             on_retry.reset(token)
 
     def _failed(self, e: BaseException, context: Context) -> Outcome:
-        warn_of_caught_stop(context, e)
         outcome = self._outcome_of(e, context)
         failed = outcome.get("failure")
         if not failed or failed["permanent"] or failed["discard"]:
@@ -263,7 +256,6 @@ def _discard_if_stopped(context: Context) -> None:
     """Raises the stop that a task has seen before it returned, since its work may be unfinished."""
     stop = context._stop
     if stop.raised or (stop.seen and stop.cause != "canceled"):
-        warn_of_caught_stop(context, None)
         raise stop.error()
 
 

@@ -20,6 +20,13 @@ _UNTYPED = (str, Workflow, Registered)
 Decoder = Callable[[Any], Any]
 
 
+def key_of(key: str | None, what: str) -> str:
+    """An optional key in the API's form. An empty one is a missing value that would not protect."""
+    if key == "":
+        raise Invalid(f"{what} is empty")
+    return "" if key is None else key
+
+
 @dataclass(frozen=True)
 class Unique:
     """Allows one unfinished job per key. Without a key, it is derived from the input.
@@ -27,7 +34,7 @@ class Unique:
     With on_conflict="wait", the jobs of a key run one at a time, in order of submission.
     """
 
-    key: str = ""
+    key: str | None = None
     on_conflict: Literal["existing", "replace", "reject", "wait"] = "existing"
     scope: Literal["until-done", "until-start"] = "until-done"
     ttl: Span | None = None  # releases the key even if the job is still running
@@ -36,7 +43,7 @@ class Unique:
     def _json(self) -> dict[str, Any]:
         ttl = 0 if self.ttl is None else millis(self.ttl, "ttl")
         return {
-            "key": self.key,
+            "key": key_of(self.key, "the unique key"),
             "on_conflict": self.on_conflict,
             "scope": self.scope,
             "period_ms": ttl,
@@ -46,13 +53,17 @@ class Unique:
 
 @dataclass(frozen=True)
 class Throttle:
-    """Creates at most one job per key and period."""
+    """Creates at most one job per key and period. The key None is derived from the input."""
 
-    key: str
+    key: str | None
     period: Span
 
     def _json(self) -> dict[str, Any]:
-        return {"mode": "throttle", "key": self.key, "period_ms": millis(self.period, "period")}
+        return {
+            "mode": "throttle",
+            "key": key_of(self.key, "the unique key"),
+            "period_ms": millis(self.period, "period"),
+        }
 
 
 @dataclass(frozen=True)
@@ -65,7 +76,12 @@ class Debounce:
 
     def _json(self) -> dict[str, Any]:
         delay, longest = millis(self.delay, "delay"), millis(self.max_delay, "max_delay")
-        return {"mode": "debounce", "key": self.key, "period_ms": delay, "max_ms": longest}
+        return {
+            "mode": "debounce",
+            "key": key_of(self.key, "the unique key"),
+            "period_ms": delay,
+            "max_ms": longest,
+        }
 
 
 @dataclass(frozen=True)
@@ -75,7 +91,7 @@ class KeepLatest:
     key: str
 
     def _json(self) -> dict[str, Any]:
-        return {"mode": "keep-latest", "key": self.key}
+        return {"mode": "keep-latest", "key": key_of(self.key, "the unique key")}
 
 
 def input_of(unit: Unit, value: Any) -> Any:
@@ -110,8 +126,8 @@ def job_message(graph: Graph, options: Mapping[str, Any]) -> dict[str, Any]:
     for option in ("id", "key", "partition", "batch"):
         text(given.get(option) or "", option)
     job = {
-        "id": given.pop("id", "") or new_id(),
-        "key": given.pop("key", "") or "",
+        "id": key_of(given.pop("id", None), "the job's ID") or new_id(),
+        "key": key_of(given.pop("key", None), "the idempotency key"),
         **graph_field(graph),
     }
     if (retain := given.pop("retain", None)) is not None:
@@ -148,7 +164,7 @@ def job_options(given: dict[str, Any]) -> dict[str, Any]:
             options[option] = value
     if given:
         raise Invalid(
-            f"submit has no option {', '.join(sorted(given))}; pass task options to Task or @task"
+            f"submit has no option {', '.join(sorted(given))}; pass task options to @app.task"
             f" ({min(given)}: {equivalent(min(given))})"
         )
     if isinstance(options.get("unique"), (Unique, Throttle, Debounce, KeepLatest)):

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import importlib
-import inspect
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from ._errors import Invalid
 from ._retry import Retry
@@ -103,59 +102,3 @@ def step_options(task: Task[Any, Any]) -> dict[str, Any]:
     if task.at_most_once:
         o["at_most_once"] = True
     return o
-
-
-@overload
-def task(function: Callable[[In], Out], /) -> Task[In, Out]: ...
-@overload
-def task(
-    task_name: str = "",
-    /,
-    *,
-    queue: str = "",
-    priority: int | None = None,
-    timeout: Span | None = None,
-    retry: Retry = _DEFAULT_RETRY,
-    at_most_once: bool = False,
-) -> Callable[[Callable[[In], Out]], Task[In, Out]]: ...
-def task(
-    given: Any = "",
-    /,
-    *,
-    queue: str = "",
-    priority: int | None = None,
-    timeout: Span | None = None,
-    retry: Retry = _DEFAULT_RETRY,
-    at_most_once: bool = False,
-) -> Any:
-    """The older form of App.task, which has ordinary arguments, type conversion and `async def`.
-
-    Declares a task that takes one JSON value and returns one, without any conversion.
-    """
-
-    def declare(function: Callable[[In], Out]) -> Task[In, Out]:
-        task_name = name(named or function.__name__, "task")
-        made = Task(task_name, function, queue, priority, timeout, retry, at_most_once=at_most_once)
-        if inspect.iscoroutinefunction(function):
-            raise Invalid(f"task {made.name} is a coroutine: declare it with @app.task")
-        if not _takes_one_value(function):
-            raise Invalid(
-                f"task {made.name} must take exactly one value: "
-                "declare it with @app.task to use other parameters"
-            )
-        step_options(made)  # reports invalid options at the declaration
-        return made
-
-    named = "" if callable(given) else given
-    return declare(given) if callable(given) else declare
-
-
-def _takes_one_value(function: Callable[..., Any]) -> bool:
-    try:
-        # A decorator may supply arguments of its own, so only the outermost function counts.
-        inspect.signature(function, follow_wrapped=False).bind(None)
-    except ValueError:  # some built-in functions have no signature
-        return True
-    except TypeError:
-        return False
-    return True

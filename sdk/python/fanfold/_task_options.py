@@ -33,7 +33,7 @@ class TaskOptions(TypedDict, total=False):
     retry_jitter: bool  # on, with retry_backoff
     retry_kwargs: Mapping[str, Any]  # max_retries and countdown, which replace the above
     ignore_result: bool  # the result is None, except within a canvas or workflow
-    acks_late: bool  # acknowledgment is always late
+    acks_late: bool  # False needs at_most_once
     rate_limit: str | float | None  # such as "10/m", for all workers together
 
 
@@ -49,10 +49,10 @@ def declaration(default_name: str, options: TaskOptions) -> Task[Any, Any]:
         )
     if "retry" in options and (both := options.keys() & _CELERY_RETRY):
         raise Invalid(f"task {default_name}: pass either retry or {min(both)}")
-    if not options.get("acks_late", True):
-        warn_once(
-            f"task {default_name}: despite acks_late=False, it runs again if its worker is lost; "
-            "at_most_once=True prevents that"
+    if not options.get("acks_late", True) and not options.get("at_most_once"):
+        raise Invalid(
+            f"task {default_name}: acknowledgment is always late: replace acks_late=False with "
+            "at_most_once=True, or remove it if the task may run again when its worker is lost"
         )
     soft, hard = options.get("soft_time_limit"), options.get("time_limit")
     timeout = hard if soft is None else soft

@@ -45,8 +45,8 @@ class Worker:
     pool: "processes" can kill a task and survives its crash. "threads" and "asyncio" run plain
         functions in reused threads and `async def` tasks on one loop, and differ in their default
         concurrency. "thread-per-task" starts a new thread for each task.
-    slots: the queues to serve, as a dict with the slots of each, or as a list that shares them
-    all_queues: also serve the declared queue of every task
+    slots: the queues to serve, as a dict with the slots of each, or as a list that shares them;
+        by default `default` and the queue of every task
     concurrency: the shared slots; by default one per CPU for processes, 100 for asyncio, else 8
     max_tasks_per_child, max_memory_per_child: replace a process after this many tasks, or after a
         task that took its resident memory above this many bytes
@@ -57,7 +57,6 @@ class Worker:
         of it, and are released at its end.
         A thread whose task must not overlap keeps its lease until it returns or the process ends.
     version: the worker version, for pinned jobs
-    strict_stops: as in App
     """
 
     def __init__(
@@ -71,14 +70,12 @@ class Worker:
         lease: Span = 15.0,
         drain: Span = 25.0,
         pool: Literal["processes", "threads", "asyncio", "thread-per-task"] = "thread-per-task",
-        all_queues: bool = False,
         concurrency: int | None = None,
         hooks: Hooks | None = None,
         max_tasks_per_child: int = 0,
         max_memory_per_child: int = 0,
         kill_after: Span = 10.0,
         exit_when_stuck: bool = False,
-        strict_stops: bool = False,
     ) -> None:
         self._tasks = _by_name(tasks)
         if pool not in _POOLS:
@@ -89,13 +86,13 @@ class Worker:
             raise Invalid("max_tasks_per_child and max_memory_per_child need the process pool")
         self._application, client = client, client._for_workers()
         self._client, self._pool, self._exit_when_stuck = client, pool, exit_when_stuck
-        self._runner = Runner(client, self._tasks, hooks or Hooks(), strict_stops)
+        self._runner = Runner(client, self._tasks, hooks or Hooks())
         self._max_tasks = count(max_tasks_per_child, 0, 1 << 62, "max_tasks_per_child")
         self._max_memory = count(max_memory_per_child, 0, 1 << 62, "max_memory_per_child")
         self._drain = millis(drain, "drain") / 1000
         self._stopping = False
 
-        self._lanes = self._lanes_for(slots, all_queues, concurrency)
+        self._lanes = self._lanes_for(slots, concurrency)
         self._work = Dispatcher(
             self._lanes, self._tasks, millis(kill_after, "kill_after") / 1000, self._make_pool
         )
@@ -135,13 +132,6 @@ class Worker:
 
     def run(self) -> None:
         """Works until it is stopped, and through failovers. Raises Error if it cannot work."""
-        for task in self._tasks.values():
-            if (queue := task.queue or "default") not in self._lanes:
-                _log.warning(
-                    "task %s is declared for queue %s, which this worker does not serve: "
-                    "add the queue, or pass all_queues=True",
-                    *(task.name, queue),
-                )
         write_by_line()
         main = threading.current_thread() is threading.main_thread()
         handlers = dict.fromkeys((signal.SIGTERM.value, signal.SIGINT.value), self._signaled)
@@ -176,24 +166,22 @@ class Worker:
     def _lanes_for(
         self,
         slots: Mapping[str, int] | Sequence[str] | None,
-        all_queues: bool,
         concurrency: int | None,
     ) -> dict[str, Lane]:
         if isinstance(slots, str):
             raise Invalid("slots must be a list of queues, or a dict with the slots of each")
         if concurrency is None:
             concurrency = {"processes": _cpus(), "asyncio": 100}.get(self._pool, 8)
-        elif slots and isinstance(slots, Mapping) and not all_queues:
+        elif slots and isinstance(slots, Mapping):
             raise Invalid("pass either concurrency or the slots of each queue")
         count(concurrency, 1, 10_000, "concurrency")
-        declared = [t.queue or "default" for t in self._tasks.values()] if all_queues else []
-        queues = [name(q, "queue") for q in dict.fromkeys([*(slots or ["default"]), *declared])]
+        declared = [t.queue or "default" for t in self._tasks.values()]
+        queues = [name(q, "queue") for q in dict.fromkeys(slots or ["default", *declared])]
         # A crash in a thread takes the prefetched tasks with it, so only processes prefetch.
         prefetch = self._pool == "processes"
         if slots and isinstance(slots, Mapping):
             return {
-                q: Lane(q, count(slots.get(q, concurrency), 1, 10_000, f"slots of {q}"), prefetch)
-                for q in queues
+                q: Lane(q, count(slots[q], 1, 10_000, f"slots of {q}"), prefetch) for q in queues
             }
         return dict.fromkeys(queues, Lane(queues[0], concurrency, prefetch and len(queues) == 1))
 

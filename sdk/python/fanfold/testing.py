@@ -16,7 +16,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from ._app import apps
 from ._client import Client
 from ._context import Context, StopSignal, running
 from ._errors import Error, Unavailable
@@ -78,7 +77,6 @@ def task_context(
 ) -> Iterator[Recording]:
     """Lets tasks that are called in the block use current() and self.request, without a cluster."""
     recording = Recording(checkpoint=checkpoint)
-    recording._stop.strict = bool(apps) and apps[-1]._strict_stops  # as for shared tasks
     host = _Recorder(recording)
     token = running.set(
         Context(

@@ -8,7 +8,7 @@ import unittest
 from unittest import mock
 
 from fanfold import (
-    Client, Discard, Invalid, JobCanceled, JobFailed, LogHandler, Permanent, Retry, RetryAfter, Snooze, Stopped, Task, Worker, Workflow, current, new_id, task,
+    Client, Discard, Invalid, JobCanceled, JobFailed, LogHandler, Permanent, Retry, RetryAfter, Snooze, Stopped, Task, Worker, Workflow, current, new_id,
 )
 
 tried = []
@@ -22,6 +22,10 @@ SOON = Retry(attempts=3, first=0.001)
 class OverLimit(Exception):
     fanfold_code = "over_limit"
     details = {"limit": 9}
+
+
+def task(name, **options):
+    return lambda function: Task(name, function, **options)
 
 
 @task("py.double")
@@ -266,12 +270,6 @@ class WorkerTest(unittest.TestCase):
                 worker.run()
 
     def test_a_worker_that_cannot_work_says_so(self):
-        with self.assertRaises(Invalid):
-
-            @task
-            async def never(_):
-                pass
-
         for make in (lambda: Worker(self.client, []), lambda: Worker(self.client, [Task("a")]), lambda: Worker(self.client, [same], slots={"q": 0})):
             with self.assertRaises(Invalid):
                 make()

@@ -10,7 +10,7 @@ from fanfold import App
 QUEUE = os.environ["SHOP_QUEUE"]
 TIMEOUT = float(os.environ["SHOP_TIMEOUT"])
 
-app = App("shop", strict_stops=True, timeout=TIMEOUT)
+app = App("shop", timeout=TIMEOUT)
 
 
 @app.task(name=QUEUE, queue=QUEUE)

@@ -4,7 +4,7 @@ import functools
 
 from fanfold import App, Permanent, RetryAfter, Snooze
 
-app = App("shop", strict_stops=True)
+app = App("shop")
 
 
 class Notify:
@@ -23,7 +23,7 @@ def with_callbacks(base, autoretry_for=()):
                 result = function(self, *args, **kwargs)
             except (RetryAfter, Snooze):
                 raise
-            except Exception as e:  # with strict_stops, this is never a deploy or a termination
+            except Exception as e:  # this is never a deploy or a termination
                 retried = isinstance(e, tuple(autoretry_for)) and not isinstance(e, Permanent)
                 if not retried or self.request.retries == self.max_retries:
                     cause = e.__cause__ if isinstance(e, Permanent) else None  # self.retry's exc

@@ -2,7 +2,7 @@
 
 from fanfold import App, chain, chord, group
 
-app = App("shop", strict_stops=True)
+app = App("shop")
 outages = {123: 1}
 
 

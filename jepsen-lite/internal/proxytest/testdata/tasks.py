@@ -5,10 +5,12 @@ import os
 import sys
 import time
 
-from fanfold import AsyncClient, Client, Worker, task
+from fanfold import App, AsyncClient, Client, Retry, Worker
+
+app = App()
 
 
-@task("python.hold")
+@app.task(name="python.hold", retry=Retry())
 def hold(name: str) -> str:
     with open(name + ".starts", "a") as starts:
         starts.write("started\n")
@@ -17,7 +19,7 @@ def hold(name: str) -> str:
     return name
 
 
-@task("python.echo")
+@app.task(name="python.echo", retry=Retry())
 def echo(text: str) -> str:
     return text
 

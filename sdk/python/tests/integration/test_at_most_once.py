@@ -3,8 +3,9 @@
 import threading
 
 import pytest
+from plain import task
 
-from fanfold import App, JobFailed, Retry, Worker, task
+from fanfold import App, JobFailed, Retry, Worker
 from fanfold.testing import Node, running_worker
 
 

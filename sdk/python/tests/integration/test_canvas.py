@@ -197,7 +197,6 @@ def test_error_callbacks_of_other_shapes(fanfold_client, tmp_path, eventually):
     eventually(lambda: f"{job.id} sample.fail ValueError" in log.read_text())
 
 
-@pytest.mark.filterwarnings("error::fanfold.ValueWarning")
 def test_every_kind_of_step_is_compared_with_the_one_before_it(fanfold_client):
     flow = Workflow("w")
     for build in (
@@ -218,7 +217,6 @@ def test_every_kind_of_step_is_compared_with_the_one_before_it(fanfold_client):
     assert (price.s() | same_price.s()).delay().get(60) == Decimal("2.50")
 
 
-@pytest.mark.filterwarnings("error::fanfold.ValueWarning")
 def test_a_result_that_the_next_step_would_misread_is_rejected(fanfold_client):
     with pytest.raises(BadArguments, match="timedelta would arrive as Decimal"):
         (age.s() | same_price.s()).delay()

@@ -1,4 +1,3 @@
-import contextlib
 import threading
 from datetime import date, datetime, timedelta, timezone
 
@@ -108,10 +107,7 @@ def test_the_options_of_a_call_replace_those_of_set(new_app):
 def test_what_has_no_effect_warns(new_app, caplog):
     app = new_app()
 
-    @app.task(bind=True)
-    def catches(self):
-        with contextlib.suppress(Exception):
-            self.retry(countdown=0)
+    plain = app.task(name="plain")(lambda: None)
 
     @app.task(bind=True)
     def unported(self):
@@ -119,11 +115,10 @@ def test_what_has_no_effect_warns(new_app, caplog):
             raise Ignore
 
     with running_worker(app.worker()):
-        job = catches.apply_async(ignore_result=True, link_error=unported.si().set(countdown=1))
+        job = plain.apply_async(ignore_result=True, link_error=unported.si().set(countdown=1))
         job.get(60)
-    for text in ("is not retried", "called_directly", "Ignore", "ignore_result", "countdown"):
+    for text in ("called_directly", "Ignore", "ignore_result", "countdown"):
         assert sum(text in message for message in caplog.messages) == 1, text
-    assert "is not retried" in str(app.client.call("ListLogs", {"id": job.id}))
 
 
 def test_async_result_follows_update_state_and_revoke(new_app, eventually):
@@ -149,14 +144,14 @@ def test_async_result_follows_update_state_and_revoke(new_app, eventually):
 
 def test_differences_and_notes_are_logged_once(new_app, caplog):
     app = new_app()
-    task = app.task(name="limited", rate_limit="0.5/m", acks_late=False)(lambda: 1)
+    task = app.task(name="limited", rate_limit="0.5/m")(lambda: 1)
     with running_worker(app.worker()):
         task.delay().get()
         for _ in range(2):
             app.send_task("unheard-of")
     (limit,) = (x["limit"] for x in app.client.call("ListLimits", {})["limits"])
     assert (limit["name"], limit["n"], limit["periodMs"]) == ("limited", "1", "120000")
-    for text in ("all workers together", "acks_late=False", "unheard-of"):
+    for text in ("all workers together", "unheard-of"):
         assert sum(text in message for message in caplog.messages) == 1
 
 

@@ -6,8 +6,9 @@ import threading
 import time
 
 import pytest
+from plain import task
 
-from fanfold import Client, JobFailed, Retry, Stopped, Unique, Worker, current, task
+from fanfold import Client, JobFailed, Retry, Stopped, Unique, Worker, current
 from fanfold._wire import Lost, Nodes
 from fanfold.testing import Node, running_worker
 

@@ -14,6 +14,7 @@ from types import SimpleNamespace
 from unittest import mock
 
 import pytest
+from plain import task
 
 from fanfold import (
     Client,
@@ -27,7 +28,6 @@ from fanfold import (
     _session,
     _uplink,
     _wire,
-    task,
 )
 from fanfold._values import INLINE_MAX
 from fanfold.testing import running_worker

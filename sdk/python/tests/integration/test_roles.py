@@ -6,8 +6,9 @@ import threading
 
 import pytest
 import sample
+from plain import task
 
-from fanfold import JobFailed, Worker, current, group, task
+from fanfold import JobFailed, Worker, current, group
 from fanfold.testing import Node, running_worker
 
 
@@ -38,7 +39,7 @@ def test_tasks_use_the_token_of_the_application(node, monkeypatch, tmp_path, eve
 def test_revoke_cancels_if_it_may_not_pause(node, caplog):
     started, revoked, finished = (threading.Event() for _ in range(3))
 
-    @task
+    @task()
     def slow(_):
         started.set()
         revoked.wait(60)

@@ -3,8 +3,9 @@
 import json
 
 import pytest
+from plain import task
 
-from fanfold import Invalid, JobFailed, NoEffect, Permanent, Worker, Workflow, current, task
+from fanfold import Invalid, JobFailed, NoEffect, Permanent, Worker, Workflow, current
 from fanfold.testing import running_worker
 
 FAILURES = [

@@ -8,9 +8,10 @@ import time
 from types import SimpleNamespace
 
 import pytest
+from plain import task
 from test_leases import attempts_of, client_by
 
-from fanfold import Client, Unique, Worker, _slow_upload, _stream, current, task
+from fanfold import Client, Unique, Worker, _slow_upload, _stream, current
 from fanfold._attempt import fence_of
 from fanfold._background_upload import BackgroundUpload
 from fanfold._outbox import Outbox

@@ -4,47 +4,37 @@ import pickle
 import threading
 
 import pytest
+from plain import task
 
-from fanfold import App, Error, JobFailed, Retry, Stopped, TooLarge, Worker, current, task
+from fanfold import Error, JobFailed, Retry, Stopped, TooLarge, Worker, current
 from fanfold._runner import Runner
 from fanfold.testing import running_worker, task_context
 
 MAILING = """
 from fanfold import App, Stopped, current
-app = App(strict_stops={strict})
+app = App()
 
 @app.task(name="mail", autoretry_for=(Exception,))
-def mail(hangs):
+def mail():
     try:
         try:
             print("started")
             current().sleep(600)
         except Exception:
             print("bounced")
-        while hangs:
-            __import__("time").sleep(1)
     except Stopped as e:
         print("cleaned up", e.cause)
         raise
 """
 
 
-@pytest.mark.parametrize(
-    ("strict", "pool", "cause", "hangs", "logged"),
-    [
-        (True, "processes", "canceled", False, "cleaned up canceled"),
-        (True, "threads", "draining", False, "cleaned up draining"),
-        (False, "threads", "draining", False, "has caught its stop (draining)"),
-        (False, "processes", "canceled", True, "which has not stopped (canceled)"),
-    ],
-)
-def test_a_stop_passes_or_warns(
-    start_worker, fanfold_client, eventually, tmp_path, strict, pool, cause, hangs, logged
-):
-    (tmp_path / "mailing.py").write_text(MAILING.format(strict=strict))
-    flags = ["-c", "1", "-P", pool, "--drain", "3", "--kill-after", "2" if hangs else "60"]
+@pytest.mark.parametrize(("pool", "cause"), [("processes", "canceled"), ("threads", "draining")])
+def test_a_stop_passes(start_worker, fanfold_client, eventually, tmp_path, pool, cause):
+    (tmp_path / "mailing.py").write_text(MAILING)
+    logged = "cleaned up " + cause
+    flags = ["-c", "1", "-P", pool, "--drain", "3", "--kill-after", "60"]
     worker = start_worker(*flags, module="mailing", cwd=tmp_path)
-    job = fanfold_client.submit("mail", hangs)
+    job = fanfold_client.submit("mail")
     eventually(lambda: "started" in worker.log.read_text())
     if cause == "canceled":
         job.revoke(terminate=True)
@@ -53,15 +43,12 @@ def test_a_stop_passes_or_warns(
     assert worker.wait(60) == 0
     log = worker.log.read_text()
     assert logged in log
-    assert ("bounced" in log) == ("strict_stops=True" in log) == (not strict)
-    assert ("has caught" in log) == ("has caught" in logged)
+    assert "bounced" not in log
     assert job.state == ("CANCELED" if cause == "canceled" else "RUNNING")
 
 
-@pytest.mark.usefixtures("new_app")  # it forgets the App afterwards
 @pytest.mark.parametrize("cause", ["canceled", "draining", "lost", "timeout"])
 def test_only_a_timeout_stays_an_error(cause):
-    App(strict_stops=True)
     with task_context() as recording, pytest.raises(Stopped) as raised:
         recording.stop(cause)
         current().check()

@@ -7,20 +7,25 @@ from decimal import Decimal
 
 import pytest
 import sample
+from plain import task
 from sample import add
 
 import fanfold
 from fanfold import (
     AsyncClient,
     BadArguments,
+    Client,
+    Debounce,
     Invalid,
     JobCanceled,
     JobFailed,
+    KeepLatest,
     Retry,
     Task,
+    Throttle,
+    Unique,
     Worker,
     current,
-    task,
 )
 from fanfold.testing import running_worker, task_context
 
@@ -67,7 +72,7 @@ class Lazy(dict):
         raise RuntimeError("the session is closed")
 
 
-@task
+@task()
 def misbehave(how):
     if how == "str":
         raise Unprintable
@@ -128,12 +133,6 @@ def test_threads_are_reused_only_on_request(fanfold_client):
             assert len({sample.where.delay().get(60)[1] for _ in range(3)}) == threads
 
 
-def test_an_unserved_queue_is_reported(fanfold_client, caplog):
-    with running_worker(Worker(fanfold_client, [sample.mail])):
-        pass
-    assert "sample.mail is declared for queue mail" in caplog.text
-
-
 def test_async_tasks_and_the_async_client(fanfold_node, fanfold_client):
     async def main():
         jobs = await asyncio.gather(*(sample.later.adelay(i, 0.1) for i in range(200)))
@@ -182,9 +181,9 @@ def test_exceptions_and_tasks_can_be_pickled():
 
 def test_mistakes_are_rejected_at_the_declaration():
     for declare in (
-        lambda: task("t")(lambda x, y: 0),
-        lambda: task("t", retry=3)(lambda x: 0),
-        lambda: task("t", retry=Retry(permanent_on=[int]))(lambda x: 0),
+        lambda: sample.app.task(name="t", retry=3)(lambda x: 0),
+        lambda: sample.app.task(name="t", retry=Retry(permanent_on=[int]))(lambda x: 0),
+        lambda: sample.app.task(name="t", acks_late=False)(lambda x: 0),
         lambda: sample.app.task(name="t", base=object)(lambda: 0),
         lambda: sample.app.task(name="sample.add")(lambda: 0),
     ):
@@ -212,3 +211,59 @@ def test_jobs_wait_for_a_key_that_two_tasks_share(fanfold_worker, tmp_path):
     assert (add.delay(2).get(60), second.state) == (12, "RUNNING")
     (tmp_path / "go").touch()
     assert (first.get(60), second.get(60)) == (1, 11)
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"key": ""},
+        {"id": ""},
+        {"unique": Unique("", on_conflict="wait")},
+        {"unique": Throttle("", 1)},
+        {"unique": Debounce("", 1)},
+        {"unique": KeepLatest("")},
+    ],
+)
+def test_an_empty_key_is_rejected(fanfold_client, options):
+    with pytest.raises(Invalid, match="is empty"):
+        fanfold_client.submit("mail", 1, **options)
+
+
+def test_an_empty_key_of_a_signal_is_rejected(fanfold_client):
+    with pytest.raises(Invalid, match="is empty"):
+        fanfold_client.signal("paid", about="order-1", key="")
+
+
+@pytest.mark.parametrize("addresses", ["", []])
+def test_an_empty_address_is_rejected(addresses):
+    with pytest.raises(Invalid, match="is empty"):
+        Client(addresses)
+
+
+def test_a_worker_serves_the_queues_of_its_tasks(fanfold_client):
+    double = Task("double", lambda n: 2 * n, queue="elsewhere")
+    with running_worker(Worker(fanfold_client, [double])):
+        assert fanfold_client.submit(double, 2).get(10) == 4
+
+
+@pytest.mark.parametrize("then", ["returns", "raises", "awaits"])
+def test_a_caught_retry_takes_effect(new_app, then):
+    app = new_app()
+
+    def work(self):
+        if self.request.retries:
+            return "retried"
+        try:
+            self.retry(countdown=0)
+        except Exception as e:
+            if then == "raises":
+                raise OSError from e
+        return "swallowed"
+
+    async def work_async(self):
+        return work(self)
+
+    fetch = app.task(bind=True)(work_async if then == "awaits" else work)
+    assert fetch.apply().get() == "retried"
+    with running_worker(app.worker()):
+        assert fetch.delay().get(60) == "retried"

@@ -44,7 +44,7 @@ def test_a_failing_upload_is_logged(
     with Client("127.0.0.1:1", timeout=timeout) as client, task_context(job="J"):
         monkeypatch.setattr(client.nodes, "pick", lambda: "node")
         monkeypatch.setattr(client.nodes, "post", post)
-        runner = _runner.Runner(client, {}, Hooks(), strict_stops=False)
+        runner = _runner.Runner(client, {}, Hooks())
         outcome = runner._succeeded(b"1" * (INLINE_MAX + 1), current())
 
     assert "blob" in outcome["result"]

@@ -17,8 +17,6 @@ from fanfold._values import base
 from fanfold._warnings import warn_once
 from fanfold.testing import running_worker
 
-pytestmark = pytest.mark.filterwarnings("error::fanfold.ValueWarning")
-
 
 class Pay(pydantic.BaseModel):
     amount: int
@@ -222,7 +220,6 @@ def test_a_bool_that_pydantic_reads_as_a_number_is_rejected(tasks, vote):
 
 
 @pytest.mark.filterwarnings("ignore:Pydantic serializer warnings")
-@pytest.mark.filterwarnings("ignore:.*private attribute:fanfold.ValueWarning")
 @pytest.mark.parametrize(
     "assigned",
     [
@@ -238,8 +235,7 @@ def test_every_swap_of_a_bool_is_rejected(tasks, assigned):
         tasks.receiver(Ballot).delay(ballot(**assigned))
 
 
-@pytest.mark.filterwarnings("always::fanfold.ValueWarning")
-def test_a_changed_order_is_not_taken_for_a_swapped_bool(tasks, recwarn):
+def test_a_changed_order_is_not_taken_for_a_swapped_bool(tasks):
     class Sorted(pydantic.BaseModel):
         members: dict[str, Any]
 
@@ -247,10 +243,8 @@ def test_a_changed_order_is_not_taken_for_a_swapped_bool(tasks, recwarn):
         def in_order(self, members):
             return dict(sorted(members.items()))
 
-    tasks.receiver(Sorted).delay(Sorted(members={"ok": True, "n": 5}))
-    messages = [str(warning.message) for warning in recwarn]
-    assert any("changes in JSON" in message for message in messages)
-    assert not any("swaps a bool" in message for message in messages)
+    with pytest.raises(BadArguments, match="changes in JSON"):
+        tasks.receiver(Sorted).delay(Sorted(members={"ok": True, "n": 5}))
 
 
 @pytest.mark.filterwarnings("error::DeprecationWarning")

@@ -1,6 +1,6 @@
 """For any type hint, a value arrives unchanged or is rejected. A chain has a few exceptions.
 
-A ValueWarning is an error here. `describe` is the oracle. It shares nothing with the SDK's own
+`describe` is the oracle. It shares nothing with the SDK's own
 comparison.
 """
 
@@ -19,14 +19,11 @@ from typing import Any, Literal, NamedTuple, TypedDict, Union
 from uuid import UUID
 
 import pydantic
-import pytest
 from hypothesis import HealthCheck, Phase, event, given, settings
 from hypothesis import strategies as st
 
 from fanfold import App, Invalid, Permanent, _app
 from fanfold._warnings import warn_once
-
-pytestmark = pytest.mark.filterwarnings("error::fanfold.ValueWarning")
 
 EXAMPLES = int(os.environ.get("FANFOLD_EXAMPLES", 0))  # random ones; by default, a fixed hundred
 thorough = settings(

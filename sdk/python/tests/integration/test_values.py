@@ -1,7 +1,6 @@
 import enum
 import json
 import threading
-import warnings
 from dataclasses import InitVar, dataclass, field
 from datetime import date, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
@@ -12,14 +11,12 @@ from uuid import UUID
 import pydantic
 import pytest
 
-from fanfold import BadArguments, ValueWarning
+from fanfold import BadArguments
 from fanfold._convert import convert, converter
 from fanfold._handover import change
 from fanfold._numbers import exact_value_of
 from fanfold._parameters import Parameters
 from fanfold._warnings import warn_once
-
-pytestmark = pytest.mark.filterwarnings("error::fanfold.ValueWarning")
 
 T = TypeVar("T")
 
@@ -217,28 +214,26 @@ def test_the_forms_that_go_writes_are_read():
 
 
 @pytest.mark.parametrize(
-    ("hint", "text", "arrives"),
+    ("hint", "text"),
     [
-        (Counted, b'{"RetryCount": 3}', Counted(0)),
-        (Counted, b'{"Retry_Count": "many"}', Counted(0)),
-        (Counted, b'{"Retry_Count": 1, "RETRY_COUNT": 2}', Counted(0)),
-        (Counted | Cat, b'{"RetryCount": 3}', Counted(0)),
-        (Order, b'{"pay": {"Amount": "5"}}', Order(pay=Pay())),
-        (Pay, b'{"amount": 12345678901234567.89}', Pay(amount=12345678901234568)),
-        (float, b"9007199254740993", 2.0**53),
-        (int, b"9007199254740993.5", 2**53 + 2),
-        (Scaled, b'{"size": 2}', Scaled(2)),
-        (Stamped, b'{"marks": {"seen": []}}', Stamped({"seen": []})),
+        (Counted, b'{"RetryCount": 3}'),
+        (Counted, b'{"Retry_Count": "many"}'),
+        (Counted, b'{"Retry_Count": 1, "RETRY_COUNT": 2}'),
+        (Counted | Cat, b'{"RetryCount": 3}'),
+        (Order, b'{"pay": {"Amount": "5"}}'),
+        (Pay, b'{"amount": 12345678901234567.89}'),
+        (float, b"9007199254740993"),
+        (int, b"9007199254740993.5"),
+        (Scaled, b'{"size": 2}'),
+        (Stamped, b'{"marks": {"seen": []}}'),
     ],
 )
-def test_json_that_may_be_misread_causes_a_warning(hint, text, arrives):
-    with pytest.warns(ValueWarning):
-        assert convert("value", converter(hint).decode, exact_value_of(text)) == arrives
+def test_json_that_may_be_misread_is_rejected(hint, text):
     with pytest.raises(BadArguments):
         convert("value", converter(hint).decode, exact_value_of(text))
 
 
-def test_a_union_prefers_the_member_that_needs_no_warning():
+def test_a_union_prefers_the_member_that_loses_nothing():
     assert convert("value", converter(float | Decimal).decode, 2**53 + 1) == 2**53 + 1
     assert convert("value", converter(float | int).encode, 2**53 + 1) == 2**53 + 1
     assert convert("value", converter(Counted | dict).decode, {"retryCount": 1}) == {
@@ -355,33 +350,20 @@ def test_the_hints_of_two_steps_are_compared(result, parameter, verdict):
         (Box[int] | Crate, Crate(1)),
         (User, User(Born=DAY, password="secret")),
         (complex, 1j),
+        (Order, Order(pay=Card(amount=5, last4="42"))),
+        (Order | Cat, Order(token="secret")),
+        (float, 2**53 + 1),
+        (time, time(1, tzinfo=Seasonal())),
+        (Decimal, Dollars(5)),
+        (Color | int, 1),
+        (Literal[Color.RED, 1], 1),
+        (list[int] | set[int], {1}),
+        (Odd | None, Odd.NOTHING),
+        (Odd, Odd.LIST),
+        (Row, {"id": ID, 1: 2}),
     ],
 )
 def test_a_value_that_would_change_is_rejected(hint, value):
-    with warnings.catch_warnings(), pytest.raises(BadArguments):
-        warnings.simplefilter("ignore", ValueWarning)
-        convert("value", converter(hint).encode, value)
-
-
-@pytest.mark.parametrize(
-    ("hint", "value", "doc"),
-    [
-        (Order, Order(pay=Card(amount=5, last4="42")), {"pay": {"amount": "5"}, "active": True}),
-        (Order | Cat, Order(token="secret"), {"pay": None, "active": True}),
-        (float, 2**53 + 1, 2**53 + 1),
-        (time, time(1, tzinfo=Seasonal()), "01:00:00"),
-        (Decimal, Dollars(5), "$5"),
-        (Color | int, 1, 1),
-        (Literal[Color.RED, 1], 1, 1),
-        (list[int] | set[int], {1}, [1]),
-        (Odd | None, Odd.NOTHING, None),
-        (Odd, Odd.LIST, [1]),
-        (Row, {"id": ID, 1: 2}, {"id": str(ID), 1: 2}),
-    ],
-)
-def test_a_value_that_0_3_accepted_causes_a_warning(hint, value, doc):
-    with pytest.warns(ValueWarning):
-        assert convert("value", converter(hint).encode, value) == doc
     with pytest.raises(BadArguments):
         convert("value", converter(hint).encode, value)
 
