@@ -39,16 +39,20 @@ class OptionsTest < FanfoldTest
     assert_equal ["Own: fanfold_options overrides sidekiq_options retry"], warnings
   end
 
-  def test_what_has_no_effect_warns_once
+  def test_what_would_have_no_effect_is_rejected
     habits = job_class("Habits") do
       sidekiq_options dead: false, unique_for: 60, queue: :default, retry: 1_000_000
       sidekiq_retry_in { 1 }
       sidekiq_retries_exhausted { nil }
     end
-    [9, 10, 20].each { |priority| habits.set(priority:).perform_later }
-    names = ["sidekiq_options dead", "sidekiq_options unique_for", "sidekiq_retry_in", "sidekiq_retries_exhausted"]
-    assert_equal [*names.map { |name| "Habits: #{name} has no effect" },
-                  "Habits: priorities go from 0 to 9, so all beyond 9 count as 9"], warnings
+    names = "sidekiq_options dead, sidekiq_options unique_for, sidekiq_retry_in, sidekiq_retries_exhausted"
+    assert_includes assert_raises(ArgumentError) { habits.perform_later }.message, names
+    assert job_class("Harmless") { sidekiq_options dead: true, queue: :low, backtrace: 5 }.perform_later
+  end
+
+  def test_a_priority_out_of_range_is_rejected
+    assert ChargeJob.set(priority: 9).perform_later
+    [-1, 10].each { |priority| assert_raises(ArgumentError) { ChargeJob.set(priority:).perform_later } }
   end
 
   def test_the_overlap_policy_reaches_the_schedule

@@ -15,7 +15,7 @@ class RailsTest < FanfoldTest
     jobs = %w[a b].map { |text| Probe::NoteJob.new(text) }
     assert_equal 2, ActiveJob::Base.queue_adapter.enqueue_all(jobs)
     assert_equal "Probe.NoteJob", client.call("GetJob", id: jobs.last.provider_job_id).dig("job", "workflow")
-    Probe::NoteJob.set(priority: -3, wait_until: 1.hour.ago).perform_later("urgent")
+    Probe::NoteJob.set(priority: 0, wait_until: 1.hour.ago).perform_later("urgent")
     Probe::NoteJob.set(wait: 1.hour).perform_later("later")
     Process.wait(fork { exit!(Probe::NoteJob.perform_later("forked").provider_job_id.size) })
     work("-r", "#{__dir__}/jobs.rb", "-q", "default", "-q", "low", "-c", "1") { notes.size >= 5 }

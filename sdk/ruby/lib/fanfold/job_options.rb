@@ -26,10 +26,11 @@ module Fanfold
 
     # For the adapter: the options of Client#submit that follow from a job's declarations.
     def self.of(job) # :nodoc:
-      priority = job.priority&.clamp(0, 9)
-      if priority != job.priority
-        Warnings.once("#{job.class}: priorities go from 0 to 9, so all beyond #{priority} count as #{priority}")
+      priority = job.priority
+      unless priority.nil? || (0..9).cover?(priority)
+        raise ArgumentError, "#{job.class}: priorities go from 0, the first, to 9, but it has #{priority}"
       end
+
       settings = SidekiqOptions.apply(job.class, job.class.fanfold_settings).except(:result)
       settings.merge(name: job.class.name.gsub("::", "."), queue: job.queue_name, priority:)
     end

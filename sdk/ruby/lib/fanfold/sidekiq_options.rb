@@ -2,11 +2,12 @@
 
 module Fanfold
   # Reads what an Active Job class has declared for Sidekiq. While Sidekiq's gem is loaded, those
-  # declarations raise nothing, so each must either take effect or be reported.
+  # declarations raise nothing, so each must either take effect or be rejected. That happens when a
+  # job is enqueued, because during a migration the class may still use Sidekiq's adapter.
   module SidekiqOptions
     MAX_ATTEMPTS = 10_000 # the cluster's limit
-    # These values describe what Fanfold does anyway.
-    DEFAULTS = { "queue" => "default", "dead" => "true", "backtrace" => "true" }.freeze
+    # Active Job overrides the queue under Sidekiq too, and Fanfold always stores the backtrace.
+    ACCEPTED = %w[retry queue backtrace].freeze
     BLOCKS = { sidekiq_retry_in_block: "sidekiq_retry_in",
                sidekiq_retries_exhausted_block: "sidekiq_retries_exhausted" }.freeze
 
@@ -16,7 +17,7 @@ module Fanfold
         return settings unless job_class.respond_to?(:get_sidekiq_options)
 
         options = job_class.get_sidekiq_options
-        ignored(job_class, options).each { |name| Warnings.once("#{job_class}: #{name} has no effect") }
+        reject_unsupported(job_class, options)
         attempts = attempts_for(options["retry"])
         return settings unless attempts
 
@@ -41,9 +42,11 @@ module Fanfold
         end
       end
 
-      def ignored(job_class, options)
-        keys = options.reject { |key, value| key == "retry" || DEFAULTS[key] == value.to_s }.keys
-        keys.map { |key| "sidekiq_options #{key}" } + BLOCKS.filter_map { |block, name| name if job_class.try(block) }
+      def reject_unsupported(job_class, options)
+        keys = options.reject { |key, value| ACCEPTED.include?(key) || (key == "dead" && value) }.keys
+        names = keys.map { |key| "sidekiq_options #{key}" }
+        names += BLOCKS.filter_map { |block, name| name if job_class.try(block) }
+        raise ArgumentError, "#{job_class}: remove what Fanfold does not support: #{names.join(", ")}" if names.any?
       end
     end
   end
