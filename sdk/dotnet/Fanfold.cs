@@ -19,6 +19,7 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 using System.Threading;
@@ -30,14 +31,21 @@ using Microsoft.Extensions.Logging;
 
 namespace Fanfold;
 
-/// <summary>A kind of job. Attempts include the first; 0 selects the default of 25.</summary>
+/// <summary>A kind of job.</summary>
 public sealed record JobType<TInput>(
-    string Name, string Queue = "default", int Attempts = 0, TimeSpan Timeout = default)
+    string Name, string Queue = "default", int? Attempts = null, TimeSpan Timeout = default)
 {
+    /// <summary>They include the first. The default is 25.</summary>
+    public int? Attempts { get; init => field = Checked(value); } = Checked(Attempts);
     /// <summary>The job fails instead of running again, even after a crash or a shutdown.</summary>
     public bool AtMostOnce { get; init; }
     /// <summary>From 0, the first, to 9. The default is 5.</summary>
     public int? Priority { get; init; }
+
+    // In Hangfire, 0 means that the job is not retried.
+    private static int? Checked(int? attempts) => attempts is null or > 0
+        ? attempts
+        : throw new FanfoldException("INVALID", "Attempts include the first: pass 1 for a job without retries");
 }
 
 /// <summary>What a recurring job does when a run is due and the previous one is unfinished.</summary>
@@ -167,12 +175,15 @@ public sealed class JobContext(string job, string key, int attempt, IReadOnlyDic
 
 public static class FanfoldServices
 {
-    /// <summary>Registers FanfoldClient.</summary>
+    /// <summary>Registers FanfoldClient. Each call changes the same options.</summary>
     public static IServiceCollection AddFanfold(this IServiceCollection services, Action<FanfoldOptions>? configure = null)
     {
-        var options = new FanfoldOptions();
+        var registered = services.Select(service => service.ImplementationInstance).OfType<FanfoldOptions>();
+        var options = registered.LastOrDefault() ?? new();
         configure?.Invoke(options);
-        return services.AddSingleton(options).AddSingleton<FanfoldClient>();
+        services.TryAddSingleton(options);
+        services.TryAddSingleton<FanfoldClient>();
+        return services;
     }
 
     /// <summary>Runs the jobs of a type in this process. Each attempt gets TService from a scope of its own.</summary>
@@ -223,12 +234,13 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
     private const string Never = "0 0 31 2 *"; // Hangfire's Cron.Never()
     private readonly Connection nodes = new(options, options.Token ?? options.WorkerToken);
     private readonly WarningLog warnings = new(logger);
-    private readonly ValueCodec values = new(options, new WarningLog(logger));
+    private readonly ValueCodec values = new(options);
 
     /// <summary>Returns the job's ID once it is durable. For a day, the same key returns the same job.</summary>
     public async Task<string> EnqueueAsync<T>(JobType<T> type, T input, TimeSpan delay = default, string? key = null, CancellationToken cancel = default)
     {
-        key = string.IsNullOrEmpty(key) ? Guid.NewGuid().ToString() : key;
+        if (key == "") throw new FanfoldException("INVALID", "the key is empty: pass null for a job without one");
+        key ??= Guid.NewGuid().ToString();
         var request = new Dictionary<string, object>
         {
             ["namespace"] = options.Namespace,
@@ -237,7 +249,7 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
             ["input"] = Connection.Decode(values.Write(input)),
             ["key"] = key,
             ["delayMs"] = Connection.Millis(delay),
-            ["maxAttempts"] = type.Attempts,
+            ["maxAttempts"] = type.Attempts ?? 0,
             ["atMostOnce"] = type.AtMostOnce,
             ["timeoutMs"] = Connection.Millis(type.Timeout),
         };
@@ -266,14 +278,13 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
         {
             ["queue"] = type.Queue,
             ["timeout_ms"] = Connection.Millis(type.Timeout),
-            ["retry"] = new { max_attempts = type.Attempts },
+            ["retry"] = new { max_attempts = type.Attempts ?? 0 },
         };
         if (type.AtMostOnce) ofStep["at_most_once"] = true;
         var step = new { type.Name, kind = "task", task = type.Name, input = new { op = "input" }, options = ofStep };
         var graph = Connection.Encode(new { v = 1, type.Name, steps = new[] { step }, output = new { op = "step", step = type.Name } });
         var schedule = new
         {
-            options.Namespace,
             name,
             // The cluster rejects a date that does not exist. A schedule that has ended has no runs
             // either, and can still be triggered.
@@ -292,14 +303,14 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
     {
         try
         {
-            await CallAsync("DeleteSchedule", new { options.Namespace, name }, cancel);
+            await CallAsync("DeleteSchedule", new { name }, cancel);
         }
         catch (FanfoldException e) when (e.Code == "NOT_FOUND") { }
     }
 
     public async Task CancelAsync(string id, CancellationToken cancel = default)
     {
-        var response = await CallAsync("CancelJob", new { options.Namespace, id }, cancel);
+        var response = await CallAsync("CancelJob", new { id }, cancel);
         if (response.TryGetProperty("state", out var state) && state.GetString() is "SUCCESS" or "FAILURE")
         {
             logger?.LogWarning("Canceling the job {Job} has no effect: it has ended with {State}", id, state);
@@ -324,9 +335,32 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
         }
     }
 
-    /// <summary>Calls any unary method of the API. The request must name any namespace but the default.</summary>
+    /// <summary>Calls any unary method of the API, in the client's namespace unless the request names one.</summary>
     public Task<JsonElement> CallAsync(string method, object request, CancellationToken cancel = default) =>
-        SendAsync("/fanfold.v1.Fanfold/" + Uri.EscapeDataString(method), request, cancel);
+        SendAsync("/fanfold.v1.Fanfold/" + Uri.EscapeDataString(method), InNamespace(method, request), cancel);
+
+    // Most requests have a namespace of their own. These have it in a member, or not at all.
+    private JsonNode? InNamespace(string method, object request)
+    {
+        var whole = JsonSerializer.SerializeToNode(request, Connection.Wire);
+        var part = method switch
+        {
+            "SubmitJobs" => whole?["jobs"],
+            "SetSchedule" => whole?["schedule"],
+            "PollWork" => whole?["hello"],
+            "SetLimit" or "DeleteLimit" => whole?["limit"],
+            "SetWebhook" or "ChangeWebhook" or "GetQueue" or "SetQueue" or "PauseQueue" or "ResumeQueue"
+                or "DrainQueue" or "UndrainQueue" or "PurgeQueue" or "DeleteQueue" => whole?["name"],
+            "PutChunk" or "SaveTask" or "TellJob" or "AppendStream" or "SetBudget" or "GetBudget" or "ClusterStatus"
+                or "AddNode" or "RemoveNode" or "TransferLeadership" or "FinishUpgrade" or "HashState" or "NodeHash"
+                or "CreateToken" or "ListTokens" or "DeleteToken" or "SetNamespace" or "GetNamespace"
+                or "ListNamespaces" or "DeleteNamespace" => null,
+            _ => whole,
+        };
+        IEnumerable<JsonNode?> messages = part is JsonArray list ? list : new[] { part };
+        foreach (var message in messages.OfType<JsonObject>()) message["namespace"] ??= options.Namespace;
+        return whole;
+    }
 
     public void Dispose() => nodes.Dispose();
 
@@ -382,14 +416,15 @@ internal sealed class WarningLog(ILogger? logger)
     }
 }
 
-// Converts inputs and results, and warns of what System.Text.Json would lose in silence. A warning
+// Converts inputs and results, and rejects what System.Text.Json would lose in silence. An error
 // names types and members, but no values.
-internal sealed class ValueCodec(FanfoldOptions options, WarningLog warnings)
+internal sealed class ValueCodec(FanfoldOptions options)
 {
     private const int MaxCompared = 1000; // members and items of one value
-    private readonly Lazy<JsonSerializerOptions> filling = new(() => WithFilling(options.Json));
-    private readonly Lazy<JsonSerializerOptions> strict =
-        new(() => new(WithFilling(options.Json)) { UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow });
+    private readonly Lazy<JsonSerializerOptions> filling = new(() => WithModifier(options.Json, AddSetters));
+    private readonly Lazy<JsonSerializerOptions> strict = new(() =>
+        new(WithModifier(options.Json, AddSetters)) { UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow });
+    private readonly Lazy<JsonSerializerOptions> complete = new(() => WithModifier(options.Json, RequireMembers));
 
     private readonly record struct Part(string Path, object? Sent, object? Arrived, JsonElement Json = default);
 
@@ -397,18 +432,20 @@ internal sealed class ValueCodec(FanfoldOptions options, WarningLog warnings)
     {
         var json = JsonSerializer.SerializeToUtf8Bytes(value, options.Json);
         if (value is null or string or JsonElement || typeof(T) == typeof(object)) return json; // nothing to restore
+        List<string> losses;
         try
         {
             var written = Connection.Decode(json);
-            Compare(new Part(NameOf(typeof(T)), value, ReadLeniently<T>(written), written));
+            losses = [.. Losses(new Part(NameOf(typeof(T)), value, ReadLeniently<T>(written), written))];
         }
-        catch (Exception e) // the reader may have another type, or another language
+        catch (Exception) // the reader may have another type, or another language; if not, it throws too
         {
-            Warn(NameOf(typeof(T)), $"reading it throws {e.GetType().Name}");
+            return json;
         }
-        return json;
+        return losses.Count == 0 ? json : throw new FanfoldException("INVALID", string.Join("; ", losses.Distinct()));
     }
 
+    // An unknown member alone may be one that a newer sender has added. With a missing one, it is a rename.
     internal T? Read<T>(JsonElement json)
     {
         try
@@ -418,11 +455,23 @@ internal sealed class ValueCodec(FanfoldOptions options, WarningLog warnings)
         catch (Exception e)
         {
             var value = ReadLeniently<T>(json);
-            var how = e is JsonException { Path: { } path }
-                ? $"{JsonEncodedText.Encode(path.Split('.')[^1])} is dropped, as after a rename"
-                : "its get-only collections are dropped, because the items of one cannot be read";
-            Warn(NameOf(typeof(T)), how);
-            return value;
+            if (e is not JsonException { Path: { } path } || IsComplete<T>(json)) return value;
+            var unknown = JsonEncodedText.Encode(path.Split('.')[^1]);
+            var why = $"{unknown} is unknown and another member is missing, as after a rename";
+            throw new FanfoldException("INVALID", $"{NameOf(typeof(T))}: {why}");
+        }
+    }
+
+    private bool IsComplete<T>(JsonElement json)
+    {
+        try
+        {
+            json.Deserialize<T>(complete.Value);
+            return true;
+        }
+        catch (JsonException)
+        {
+            return false;
         }
     }
 
@@ -438,15 +487,13 @@ internal sealed class ValueCodec(FanfoldOptions options, WarningLog warnings)
         }
     }
 
-    private void Warn(string path, string how) => warnings.Once($"{path} does not survive serialization: {how}");
-
     // It goes breadth first, so that one long list does not use up the limit before its neighbors.
-    private void Compare(Part whole)
+    private IEnumerable<string> Losses(Part whole)
     {
         List<Part> parts = [whole];
         for (var i = 0; i < parts.Count; i++)
         {
-            if (ChangeOf(parts[i]) is { } change) Warn(parts[i].Path, change);
+            if (ChangeOf(parts[i]) is { } how) yield return $"{parts[i].Path} does not survive serialization: {how}";
             else parts.AddRange(PartsOf(parts[i]).Take(MaxCompared - parts.Count));
         }
     }
@@ -510,10 +557,22 @@ internal sealed class ValueCodec(FanfoldOptions options, WarningLog warnings)
     private static bool SameJson<T>(T one, T other, JsonSerializerOptions json) =>
         Equals(one, other) || JsonSerializer.Serialize(one, json) == JsonSerializer.Serialize(other, json);
 
-    private static JsonSerializerOptions WithFilling(JsonSerializerOptions json) => new(json)
+    private static JsonSerializerOptions WithModifier(JsonSerializerOptions json, Action<JsonTypeInfo> modifier) =>
+        new(json)
+        {
+            TypeInfoResolver = (json.TypeInfoResolver ?? new DefaultJsonTypeInfoResolver()).WithAddedModifier(modifier),
+        };
+
+    // A member is optional if it is nullable, or a constructor parameter with a default.
+    private static void RequireMembers(JsonTypeInfo contract)
     {
-        TypeInfoResolver = (json.TypeInfoResolver ?? new DefaultJsonTypeInfoResolver()).WithAddedModifier(AddSetters),
-    };
+        foreach (var member in contract.Properties.Where(member => !member.IsExtensionData))
+        {
+            member.IsRequired |= member.AssociatedParameter is { } parameter
+                ? !parameter.HasDefaultValue && !parameter.IsNullable
+                : member.Set is not null && !member.IsSetNullable;
+        }
+    }
 
     // Gives get-only collections a setter that replaces their items. JsonObjectCreationHandling.Populate
     // would append to the items of an initializer, and does not work with constructor parameters.
@@ -1268,7 +1327,7 @@ internal sealed class Worker(
 
     private readonly Dictionary<string, Handler> handlers = registered.ToDictionary(handler => handler.Name);
     private readonly Connection nodes = new(options, options.WorkerToken ?? options.Token);
-    private readonly ValueCodec values = new(options, new WarningLog(logger));
+    private readonly ValueCodec values = new(options);
     private readonly ConcurrentDictionary<string, Running> held = new(); // by lease, until the report is answered
     private readonly RetryPace pace = new();
     private readonly BodyLimit bodyLimit = new();

@@ -3,6 +3,34 @@ using Fanfold;
 // The rows of the Hangfire guide.
 internal static class ClientTests
 {
+    public static async Task ZeroAttemptsAndAnEmptyKeyAreRejected(App app)
+    {
+        await Check.Fails("INVALID", Task.Run(() => new JobType<int>("charge", Attempts: 0)));
+        await Check.Fails("INVALID", Task.Run(() => new JobType<int>("charge") with { Attempts = 0 }));
+        await Check.Fails("INVALID", app.Jobs.EnqueueAsync(new JobType<int>("charge"), 1, key: ""));
+    }
+
+    public static async Task ASecondAddFanfoldKeepsTheOptionsOfTheFirst(App app)
+    {
+        app.Services.AddKeyedSingleton<object>("other", new object());
+        app.Services.AddFanfold(options => options.WorkerCount = 3);
+        Check.Equal(3, app.Options.WorkerCount);
+        var id = await app.Jobs.EnqueueAsync(new JobType<int>("charge"), 1);
+        await app.Jobs.CallAsync("GetJob", new { app.Options.Namespace, id });
+    }
+
+    public static async Task CallAsyncUsesTheNamespaceUnlessTheRequestHasOne(App app)
+    {
+        var id = await app.Jobs.EnqueueAsync(new JobType<int>("charge"), 1);
+        await app.Jobs.CallAsync("GetJob", new { id });
+        await Check.Fails("NOT_FOUND", app.Jobs.CallAsync("GetJob", new { Namespace = "other", id }));
+        await app.Jobs.CallAsync("ClusterStatus", new { });
+        var limit = new { scope = "TASK", name = "charge", kind = "CONCURRENCY", n = 1 };
+        await app.Jobs.CallAsync("SetLimit", new { limit });
+        var limits = await app.Jobs.CallAsync("ListLimits", new { app.Options.Namespace });
+        Check.Equal(1, limits.GetProperty("limits").GetArrayLength());
+    }
+
     public static async Task AtMostOnceOverridesAttemptsAlsoInASchedule(App app)
     {
         var runs = 0;

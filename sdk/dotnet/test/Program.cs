@@ -57,10 +57,9 @@ internal sealed class App : IAsyncDisposable, ILoggerProvider, ILogger
         Handle(type, (input, _) => Task.FromResult(run(input)));
 
     internal Task StartAsync() => Built.StartAsync();
-    internal Task<JsonElement> OnJob(string method, string id) => Jobs.CallAsync(method, new { Options.Namespace, id });
+    internal Task<JsonElement> OnJob(string method, string id) => Jobs.CallAsync(method, new { id });
 
-    internal Task<JsonElement> OnSchedule(string method, string name) =>
-        Jobs.CallAsync(method, new { Options.Namespace, name });
+    internal Task<JsonElement> OnSchedule(string method, string name) => Jobs.CallAsync(method, new { name });
 
     public ILogger CreateLogger(string category) => this;
     public IDisposable? BeginScope<T>(T state) where T : notnull => null;

@@ -3,6 +3,7 @@ using System.Collections.ObjectModel;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
+using System.Text.RegularExpressions;
 using Fanfold;
 
 internal static class ValueTests
@@ -67,10 +68,7 @@ internal static class ValueTests
         public void CopyTo(string name) => Copies = [name];
     }
 
-    private static IEnumerable<string> Losses(App app) =>
-        app.Logged.Where(line => line.Contains("does not survive")).Select(line => line.Split(' ')[0]).Order();
-
-    public static async Task GetOnlyCollectionsArriveOnceAndWithoutWarnings(App app)
+    public static async Task GetOnlyCollectionsArriveOnce(App app)
     {
         var echo = app.Handle(new JobType<Mail>("echo"), mail => mail);
         await app.StartAsync();
@@ -78,7 +76,6 @@ internal static class ValueTests
         sent.Replies["a"].To.Add("d");
         sent.Flags.Clear();
         Check.Equal(sent, await app.Jobs.ResultAsync<Mail>(await app.Jobs.EnqueueAsync(echo, sent)));
-        Check.Equal([], Losses(app));
     }
 
     public static async Task FillingKeepsSharedCollectionsAndComparers(App app)
@@ -89,29 +86,33 @@ internal static class ValueTests
         sent.CopyTo("sales");
         Check.Equal(sent, await app.Jobs.ResultAsync<Notice>(await app.Jobs.EnqueueAsync(echo, sent)));
         Check.Equal(["admin"], Notice.Admins);
-        Check.Equal([], Losses(app));
     }
 
-    public static async Task EachLossWarnsOnce(App app)
+    public static async Task EachLossIsRejected(App app)
     {
-        var order = new Order { Pets = { new Dog("Rex", 2) }, Notes = { ["count"] = 1 } };
+        var dog = new Dog("Rex", 2);
+        var order = new Order { Pets = { dog }, Notes = { ["count"] = 1 } };
         order.Add(5);
-        for (var i = 0; i < 2; i++) await app.Jobs.EnqueueAsync(new JobType<Order>("order"), order);
-        await app.Jobs.AddOrUpdateRecurringAsync("walk", new JobType<Animal>("walk"), new Dog("Rex", 2), "@yearly");
-        await app.Jobs.EnqueueAsync(new JobType<IComparable>("rank"), 1);
+        var enqueued = app.Jobs.EnqueueAsync(new JobType<Order>("order"), order);
+        await Check.Fails("INVALID", enqueued);
+        var paths = Regex.Matches(enqueued.Exception!.Message, @"([\w.\[\]]+) does not survive");
         Check.Equal(
-            ["Animal", "IComparable", "Order.Doubled", "Order.Lines", "Order.Notes[]", "Order.Pets[]", "Order.Total"],
-            Losses(app));
+            ["Order.Doubled", "Order.Lines", "Order.Notes[]", "Order.Pets[]", "Order.Total"],
+            paths.Select(match => match.Groups[1].Value).Order().ToArray());
+        var walk = new JobType<Animal>("walk");
+        await Check.Fails("INVALID", Task.Run(() => app.Jobs.AddOrUpdateRecurringAsync("w", walk, dog, "@daily")));
     }
 
-    public static async Task ARenamedPropertyWarnsAtTheWorker(App app)
+    private sealed record Invoice(int Cents, string? Note, int Copies = 1);
+
+    public static async Task ARenamedPropertyFailsTheJobAndAnAddedOneDoesNot(App app)
     {
-        app.Handle(new JobType<Mail>("count"), mail => mail.To.Count);
+        app.Handle(new JobType<Invoice>("bill"), invoice => invoice.Cents);
         await app.StartAsync();
-        var old = JsonElement.Parse("""{"title": "hi", "to": ["a"]}""");
-        var id = await app.Jobs.EnqueueAsync(new JobType<JsonElement>("count"), old);
-        Check.Equal(1, await app.Jobs.ResultAsync<int>(id));
-        Check.Equal(1, app.Logged.Count(line => line.Contains("title is dropped")));
+        async Task<int> Bill(string json) => await app.Jobs.ResultAsync<int>(
+            await app.Jobs.EnqueueAsync(new JobType<JsonElement>("bill"), JsonElement.Parse(json)));
+        await Check.Fails("JOB_FAILED", Bill("""{"amount": 500}"""));
+        Check.Equal(500, await Bill("""{"cents": 500, "currency": "EUR"}"""));
     }
 
     public static async Task ACollectionThatCannotBeFilledFailsNoJob(App app)

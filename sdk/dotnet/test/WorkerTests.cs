@@ -368,7 +368,7 @@ internal static class WorkerTests
         var options = new Dictionary<string, object> { [option] = value, ["retry"] = new { max_attempts = 1 } };
         var step = new { name = "text", kind = "task", task = "text", input = new { op = "input" }, options };
         var graph = new { v = 1, name = "text", steps = new[] { step }, output = new { op = "step", step = "text" } };
-        var job = new { app.Options.Namespace, graph, input = new { inline = "600000"u8.ToArray() } };
+        var job = new { graph, input = new { inline = "600000"u8.ToArray() } };
         var response = await app.Jobs.CallAsync("SubmitJobs", new { jobs = new[] { job } });
         return response.GetProperty("results")[0].GetProperty("id").GetString()!;
     }

@@ -46,8 +46,7 @@ async Task<object> AnswerAsync(Request request)
         if (request.Cron is { } cron) await client.AddOrUpdateRecurringAsync(request.Id, type, request.Input, cron);
         if (request.Op == "limit")
         {
-            var @namespace = Actor.Setting("NAMESPACE");
-            var limit = new { @namespace, scope = "TASK", type.Name, kind = "WINDOW", n = 1, periodMs = 3_600_000 };
+            var limit = new { scope = "TASK", type.Name, kind = "WINDOW", n = 1, periodMs = 3_600_000 };
             await client.CallAsync("SetLimit", new { limit });
         }
         return request.Op switch
