@@ -123,15 +123,6 @@ describe("a worker", { concurrency: true }, () => {
     }
   });
 
-  test("warns of each task whose queue it does not serve", async (t) => {
-    const { ff, work } = node.client(t);
-    const tasks = [ff.task("send", { queue: "mail" }, () => {}), ff.task("plain", () => {}), ff.task("served", { queue: "q" }, () => {})];
-    const warnings = [];
-    await work(tasks, { concurrency: { q: 2 } }).on("warning", (message) => warnings.push(message)).ready();
-    const unserved = warnings.flatMap((message) => /^task (\w+) is declared for queue (\w+)/.exec(message)?.slice(1) ?? []);
-    assert.deepEqual(unserved, ["send", "mail", "plain", "default"]);
-  });
-
   test("reports the last progress, and keeps the end of a long log", async (t) => {
     const { ff, work } = node.client(t);
     const finish = gate();

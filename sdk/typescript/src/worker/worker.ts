@@ -125,7 +125,6 @@ export class Worker extends EventEmitter<WorkerEvents> {
       if (this.#error) this.#reportStop(this.#error);
       else if (this.#rejection && this.listenerCount("error") === 0) this.#failExit();
     });
-    process.nextTick(() => this.#warnOfUnserved(byName.values(), slots)); // once the caller has added its listeners
   }
 
   /**
@@ -202,13 +201,6 @@ export class Worker extends EventEmitter<WorkerEvents> {
     this.#connected = Promise.resolve();
     process.off("exit", this.#failExit);
     this.#thread.ref();
-  }
-
-  /** It is no error, because a submission can choose another queue. */
-  #warnOfUnserved(tasks: Iterable<Task<unknown, unknown>>, slots: Map<string, number>): void {
-    for (const { name, options: { queue = "default" } } of tasks) {
-      if (!slots.has(queue)) this.#warn(`task ${name} is declared for queue ${queue}, which this worker does not serve: add the queue to concurrency`);
-    }
   }
 
   #receive(message: FromSession): void {
