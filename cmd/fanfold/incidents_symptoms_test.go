@@ -111,15 +111,6 @@ func TestIncidents_SymptomsAreSevereWhateverTheirCause(t *testing.T) {
 			time.Sleep(5 * time.Minute)
 			s.healthyFor(2 * time.Minute)
 		},
-		"started jobs go first in a backlog": func(s *site) {
-			s.worker("w", s.task("mail"))
-			s.submit("mail", 80, behavior{Takes: time.Minute})
-			time.Sleep(150 * time.Second)
-			s.contains(s.get("/ui/queue?name=default"), "<dd>started jobs first")
-			p := s.listed("BACKED_UP")
-			s.contains(p.Advice, "its own partition")
-			s.contains(s.run(p.Command), "its own partition")
-		},
 		"a queue misses its target": func(s *site) {
 			s.worker("w", s.task("mail"))
 			s.run("fanfold queue set default --latency-target 2m")

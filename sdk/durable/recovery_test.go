@@ -163,7 +163,7 @@ func (w *world) problems() (all []string) {
 	return slices.Sorted(slices.Values(all))
 }
 
-// All policies are the defaults.
+// The retry policies are the defaults. Under OverlapSkip, the schedule would recover by itself.
 func TestProblems_LastAsLongAsTheirCauses(t *testing.T) {
 	inWorld(t, func(w *world) {
 		repaired := make(chan struct{})
@@ -187,7 +187,7 @@ func TestProblems_LastAsLongAsTheirCauses(t *testing.T) {
 			return 0, sdk.Permanent(errDeclined)
 		})
 		w.serve(digest, refund, hang, crm, saga)
-		w.must(digest.Schedule(w.ctx, w.Client(), 0, sdk.Schedule{Name: "digest", Every: time.Minute}))
+		w.must(digest.Schedule(w.ctx, w.Client(), 0, sdk.Schedule{Name: "digest", Every: time.Minute, Overlap: sdk.OverlapQueueOne}))
 		key := sdk.Unique(sdk.UniqueConfig{Key: "k", OnConflict: sdk.Wait})
 		holder, syncing := submit(w, hang, 1, key), submit(w, crm, 0)
 		submit(w, hang, 2, key)

@@ -195,9 +195,6 @@ func (f *Facts) backedUpQueues() []found {
 		if q.GetFree() > 0 {
 			advice = "Some slots are free, so find out why the oldest task cannot use them."
 		}
-		if q.GetSettings().GetStartedFirst() {
-			advice += " Started jobs go first, so a very large job delays all others unless it has its own partition."
-		}
 		p := about(&apiv1.Problem{
 			Title: "Queue " + q.GetName() + " is backed up", SinceMs: t.SinceMS, Advice: advice, Command: f.explain(t.Subject),
 			Evidence: fmt.Sprintf("%s %d of its %s in use.", f.waiting(q.GetPending(), t), q.GetSlots()-q.GetFree(), humanize.Plural(q.GetSlots(), "slot")),

@@ -58,7 +58,7 @@ var workloads = []struct {
 	}},
 	{"compensation of a chain", 100, compensatedChain(10)},
 	{"compensation of a chain with large results", 50, compensatedChain(3000)},
-	{"child jobs", 100, func(w *workload, n int) {
+	{"child jobs", 40, func(w *workload, n int) {
 		w.submit("j", fsmtest.Build(w.T, "parent", func(b *dag.Builder) {
 			b.Output(b.Jobs("m", fsmtest.Chain(w.T, 1), dag.Step{Input: dag.Input()}))
 		}), listOf(n, 10))

@@ -170,6 +170,9 @@ func enqueue(t *txn.Tx, j *job.Job, ref record.TaskRef, seq uint64, p *dispatch.
 	if at.IsKept() {
 		t.SetNew(at.KeptKey(ref), value[:record.RefBytes])
 		t.Env.EnqueueKept(l, &at, ref)
+		if t.Since(meta.VersionDefaultOrder) { // txn.StepCost covers one key
+			t.Spend(txn.KeyCost)
+		}
 	}
 	t.Env.CountForPrefetch(q, at.Kind, j.MustStartAtGrant(sp), 1)
 	t.Env.Look(q)

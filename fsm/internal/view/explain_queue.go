@@ -152,10 +152,6 @@ func (x *explainer) workers(w *WhyNot, kind string, position uint64) (free bool)
 		text += listed("; the workers are ", serving)
 		text += listed("; workers with handlers that ignore their timeout: ", stuck)
 		text += listed("; workers that are isolating tasks after a crash: ", hosts)
-		if w.startedFirst {
-			text += "; the later steps and child jobs of the jobs ahead go first too, " +
-				"so give a very large job its own partition"
-		}
 		x.add(Reason{Why: WhyNoFreeSlot, Queue: w.Queue, Position: position, Text: text})
 	}
 	return left > 0

@@ -29,7 +29,6 @@ type WhyNot struct {
 	Ahead       uint64      // tasks ahead of it with the same queue, kind, partition and priority
 	AheadMore   bool        // counting stopped at a limit, so Ahead is a lower bound
 
-	startedFirst bool // the order of its queue
 }
 
 // LimitFull is a limit that holds back a task.
@@ -79,7 +78,6 @@ func (v View) WhyNot(ref record.TaskRef) (w WhyNot, err error) {
 	v.limitsFor(&w, q, k, n)
 	lane := dispatch.LanePosition{Queue: q.ID, Kind: kind, Part: at.part, Priority: j.Priority(sp), Seq: at.seq}
 	v.countAhead(&w, q, lane, at.ref)
-	w.startedFirst = q.StartedFirst
 	return w, nil
 }
 
