@@ -187,7 +187,8 @@ func TestProblems_LastAsLongAsTheirCauses(t *testing.T) {
 			return 0, sdk.Permanent(errDeclined)
 		})
 		w.serve(digest, refund, hang, crm, saga)
-		w.must(digest.Schedule(w.ctx, w.Client(), 0, sdk.Schedule{Name: "digest", Every: time.Minute, Overlap: sdk.OverlapQueueOne}))
+		everyMinute := sdk.Schedule{Name: "digest", Every: time.Minute, Overlap: sdk.OverlapQueueOne}
+		w.must(digest.Schedule(w.ctx, w.Client(), 0, everyMinute))
 		key := sdk.Unique(sdk.UniqueConfig{Key: "k", OnConflict: sdk.Wait})
 		holder, syncing := submit(w, hang, 1, key), submit(w, crm, 0)
 		submit(w, hang, 2, key)

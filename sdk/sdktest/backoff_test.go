@@ -73,6 +73,7 @@ func TestSchedule_AFailingRunMakesWayForTheNext(t *testing.T) {
 		durable.Sleep(ctx, 24*time.Hour)
 		return 0, nil
 	})
+	rateLimited := sdk.RateLimited(errBadRow, 10*time.Minute)
 	between := func(err error) func(time.Duration) error {
 		return func(age time.Duration) error {
 			if age > 10*time.Minute && age < 70*time.Minute {
@@ -116,7 +117,7 @@ func TestSchedule_AFailingRunMakesWayForTheNext(t *testing.T) {
 		})},
 		"another call sleeps": {skips: true, shape: function(func(ctx context.Context) { durable.Start(ctx, idle, 0) })},
 		"snoozes":             {skips: true, shape: single, outcome: between(sdk.Snooze(10 * time.Minute))},
-		"rate limits":         {skips: true, shape: single, outcome: between(sdk.RateLimited(errBadRow, 10*time.Minute))},
+		"rate limits":         {skips: true, shape: single, outcome: between(rateLimited)},
 		"pause":               {skips: true, shape: single, pause: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -207,8 +208,9 @@ func TestDebounce_TheNewerInputIsProcessedLast(t *testing.T) {
 				})
 				cluster := sdktest.NewCluster(t, 1)
 				cluster.StartWorker(sdk.WorkerConfig{}, store)
+				debounced := sdk.Debounce("k", time.Second, time.Minute)
 				submit := func(value string) *sdk.Job[string] {
-					job, err := store.Submit(t.Context(), cluster.Client(), value, sdk.Debounce("k", time.Second, time.Minute))
+					job, err := store.Submit(t.Context(), cluster.Client(), value, debounced)
 					failOn(t, err)
 					time.Sleep(5 * time.Second)
 					return job

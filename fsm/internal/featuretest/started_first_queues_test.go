@@ -71,6 +71,7 @@ func TestStartedFirst_AJobHasAPlaceInEachQueue(t *testing.T) {
 				version = meta.Version
 			}
 			o.apply(kernel.FinishUpgrade(version), setOrder("default", true), setOrder("ordered", true))
+			o.apply(setOrder("fifo", false))
 			o.apply(fsmtest.Submit("j", fsmtest.Build(t, "w", func(b *dag.Builder) { b.Output(c.steps(b)) }), "0"))
 			o.apply(backlogOf(chainOf(t, "x"), 3)...)
 			o.apply(workerOf("ordered", 1, "t"), workerOf("fifo", 1, "t"), orderWorker())
@@ -99,7 +100,7 @@ func TestStartedFirst_SeveralQueuesAgreeWithTheNaiveModel(t *testing.T) {
 	for seed := range uint64(3) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		o := newOrderTest(t)
-		o.apply(setOrder("q0", true), setOrder("q1", true), setOrder("q2", true))
+		o.apply(setOrder("fifo", false))
 		const jobs = 25
 		routes := make([][]string, jobs) // the queues of each job's remaining steps
 		order := map[string][]int{}      // the jobs of each queue, first to last

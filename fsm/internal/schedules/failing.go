@@ -70,7 +70,10 @@ func keepFailing(t *txn.Tx, tasks []record.TaskRef) bool {
 	for n, ref := range tasks {
 		j := t.Job(ref.Job)
 		tk := t.Task(j, ref)
-		if (n > 0 && t.Spent()) || lease.IsPaused(t, j, ref, tk) || t.Now-lease.StreakStart(t, j, ref, tk) < minStreakMS {
+		if (n > 0 && t.Spent()) || lease.IsPaused(t, j, ref, tk) {
+			return false
+		}
+		if t.Now-lease.StreakStart(t, j, ref, tk) < minStreakMS {
 			return false
 		}
 	}
