@@ -186,6 +186,10 @@ const (
 
 	VersionRenamedFields = Version12 // job.Step.OtherTypes and FailTask.renamed_field
 	VersionTestedFields  = Version12 // a result that lacks a field that a condition tests is an error
+
+	VersionDefaultOrder  = Version12 // queues serve started jobs first, unless they are set otherwise
+	VersionFailingRuns   = Version12 // a job that keeps failing makes way for its schedule's next run
+	VersionDebounceOrder = Version12 // the debounced jobs of a key run one after another
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later
