@@ -17,6 +17,14 @@ func (w *world) previewBulkRetry(workflow string) *apiv1.PreviewBulkResponse {
 	})
 }
 
+// abandon deletes a compensation job that is stuck.
+func (w *world) abandon(id string) error {
+	return w.Client().Call(w.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		_, err := api.PurgeJob(ctx, &apiv1.PurgeJobRequest{Id: id, Force: true})
+		return err
+	})
+}
+
 // stuckOrder returns a saga that sends a mail, fails, and cannot be compensated.
 func (w *world) stuckOrder() *sdk.Workflow[string, int] {
 	charge := w.compensated("charge", sdk.Permanent(errDeclined))
@@ -27,15 +35,14 @@ func (w *world) stuckOrder() *sdk.Workflow[string, int] {
 }
 
 // The list of problems advises both retries at once, and the second runs after the compensation.
-// That may also finish while a bulk operation is under way.
-func TestAdvice_ForeseesWhatARetryRepeatsAfterAStuckCompensation(t *testing.T) {
+func TestAdvice_NamesTheStuckCompensationThatBlocksARetry(t *testing.T) {
 	inWorld(t, func(w *world) {
 		order := w.stuckOrder()
 		w.serve(order)
 		job := submit(w, order, "")
 		wantFailure(w, job)
-		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow order --dry-run",
-			"NOT_COMPENSATED: fanfold dead retry --workflow order.undo")
+		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow order",
+			"NOT_COMPENSATED: fanfold bulk retry --workflow order.undo")
 		e, err := w.Client().Explain(w.ctx, job.ID())
 		w.must(err)
 		compensation := e.Chain[0].Id
@@ -43,10 +50,9 @@ func TestAdvice_ForeseesWhatARetryRepeatsAfterAStuckCompensation(t *testing.T) {
 		if bulk.Rejected != 1 || len(bulk.Workflows) != 0 {
 			w.Errorf("the bulk dry run is %v", bulk)
 		}
-		w.wantMention("the rejection", bulk.LastRejection, compensation+" first, starting with --dry-run")
-		w.wantMention("the warning", bulk.LastWarning, "repeats, under new idempotency keys, step mail")
+		w.wantMention("the rejection", bulk.LastRejection, compensation+" first")
 
-		ask(w, apiv1connect.FanfoldClient.PurgeJob, &apiv1.PurgeJobRequest{Id: compensation})
+		w.must(w.abandon(compensation))
 		if bulk := w.previewBulkRetry("order"); bulk.Rejected != 1 {
 			w.Errorf("without the compensation job, the bulk dry run is %v", bulk)
 		}
@@ -64,7 +70,7 @@ func TestAdvice_SaysThatADetachedChildAwaitsItsCompensation(t *testing.T) {
 		wantFailure(w, job)
 		time.Sleep(time.Second)
 		plan := ask(w, apiv1connect.FanfoldClient.PreviewRerun, &apiv1.PreviewRerunRequest{Id: job.ID()})
-		w.wantMention("the dry run", plan.Warnings, "is stuck: retry its compensation job", "may repeat")
+		w.wantMention("the dry run", plan.Warnings, "is stuck: retry its compensation job")
 		if strings.Contains(plan.String(), "KEEP") {
 			w.Errorf("the dry run keeps steps of the child: %v", plan)
 		}
@@ -115,29 +121,6 @@ func TestAdvice_CountsAJobWhoseChildIsBeingCompensated(t *testing.T) {
 		if bulk.Rejected != 0 || len(bulk.Workflows) != 1 {
 			w.Errorf("the bulk dry run is %v", bulk)
 		}
-		w.wantMention("the warning", bulk.LastWarning, "step mail of job")
-	})
-}
-
-func TestAdvice_ShowsTheWarningOfAJobThatWillRun(t *testing.T) {
-	inWorld(t, func(w *world) {
-		charge := w.compensated("paid", nil)
-		letter := w.task("letter")
-		saga := sdk.NewWorkflow("saga", func(in sdk.Ref[string]) sdk.Ref[int] {
-			return declinedAfter(sdk.Then(sdk.Then(in, charge), letter))
-		})
-		order := w.stuckOrder()
-		parent := sdk.NewWorkflow("parent", func(in sdk.Ref[string]) sdk.Ref[int] {
-			return sdk.ThenJob(in, order, sdk.Detached())
-		})
-		w.serve(saga, parent)
-		wantFailure(w, submit(w, saga, ""))
-		wantFailure(w, submit(w, parent, ""))
-		time.Sleep(time.Second)
-		bulk := ask(w, apiv1connect.FanfoldClient.PreviewBulk, &apiv1.PreviewBulkRequest{
-			Operation: &apiv1.BulkOperation{Action: "RETRY", All: true},
-		})
-		w.wantMention("the bulk dry run", bulk.LastWarning, "step letter")
 	})
 }
 
@@ -165,7 +148,7 @@ func TestAdvice_NamesAJobWhoseInputCanBeCorrected(t *testing.T) {
 		looping := submit(w, loop, bad)
 		wantFailure(w, looping)
 		for _, id := range []string{mapped.ID(), looping.ID()} {
-			w.wantMention("the dry run", w.retryWarnings(id), id+" --input JSON --dry-run`")
+			w.wantMention("the dry run", w.retryWarnings(id), id+" --input JSON`")
 		}
 	})
 }

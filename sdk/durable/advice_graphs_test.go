@@ -90,9 +90,9 @@ func TestAdvice_SaysWhenARetryWouldRejectTheSameResult(t *testing.T) {
 		wantFailure(w, submit(w, mailed, ""), "must be true or false")
 		job := submit(w, plain, "")
 		wantFailure(w, job, "must be true or false")
-		const correction = " --from hold --result check=JSON --replace --dry-run`"
+		const correction = " --from hold --result check=JSON`"
 		w.wantMention("the dry run", w.retryWarnings(job.ID()), "step hold could not", job.ID()+correction)
-		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow plain --dry-run")
+		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow plain")
 		done := ask(w, apiv1connect.FanfoldClient.RetryJob, &apiv1.RetryJobRequest{Id: job.ID()})
 		w.wantMention("the retry", done.Note, "fails there again")
 		wantFailure(w, job, "must be true or false")
@@ -100,7 +100,8 @@ func TestAdvice_SaysWhenARetryWouldRejectTheSameResult(t *testing.T) {
 		bulk := ask(w, apiv1connect.FanfoldClient.PreviewBulk, &apiv1.PreviewBulkRequest{
 			Operation: &apiv1.BulkOperation{Action: "RETRY", All: true},
 		})
-		w.wantMention("the bulk dry run", bulk.LastWarning, "repeats, under new idempotency keys, step mail", job.ID())
+		w.wantMention("the bulk dry run", bulk.LastWarning, "fails there again", job.ID())
+		w.wantMention("its rejections", bulk.Rejections, "step mail")
 
 		fork := ask(w, apiv1connect.FanfoldClient.ForkJob, &apiv1.ForkJobRequest{Id: job.ID(), From: "hold"})
 		time.Sleep(time.Second)
@@ -108,7 +109,7 @@ func TestAdvice_SaysWhenARetryWouldRejectTheSameResult(t *testing.T) {
 
 		looping := submit(w, loop, "")
 		wantFailure(w, looping, "must be true or false")
-		w.wantMention("the dry run of the loop", w.retryWarnings(looping.ID()), looping.ID()+" --replace --dry-run`")
+		w.wantMention("the dry run of the loop", w.retryWarnings(looping.ID()), looping.ID()+"`")
 
 		// The check follows a compensated step, so a retry gets a new result from it.
 		saga := submit(w, rechecked, "")
@@ -144,7 +145,7 @@ func TestAdvice_SaysWhenARetryWouldRejectTheSameInput(t *testing.T) {
 			id, _, err := w.Client().SubmitRaw(w.ctx, sdk.RawJob{Graph: graph, Input: input})
 			w.must(err)
 			wantFailure(w, parent.Attach(w.Client(), id))
-			w.wantMention("the dry run of "+name, w.retryWarnings(id), id+" --input JSON --dry-run`")
+			w.wantMention("the dry run of "+name, w.retryWarnings(id), id+" --input JSON`")
 		}
 	})
 }

@@ -31,7 +31,7 @@ func (f *Facts) fullQuotas() (all []found) {
 		for _, limit := range raised {
 			words = append(words, "--"+limit)
 		}
-		p.Command = Command("default", f.Namespace, words...) // it has no flag --namespace
+		p.Command = wording.CommandOn("default", f.Namespace, words...) // it has no flag --namespace
 		all = append(all, found{p, "the namespace"})
 	}
 	for _, q := range f.Queues {
@@ -55,7 +55,8 @@ func (f *Facts) keptEvidence() string {
 		return ""
 	}
 	return fmt.Sprintf(" Retention keeps the jobs of %s, which %s measures.",
-		humanize.Plural(uint64(n), "stuck compensation"), Command("default", f.Namespace, "namespace", "storage"))
+		humanize.Plural(uint64(n), "stuck compensation"),
+		wording.CommandOn("default", f.Namespace, "namespace", "storage"))
 }
 
 // fullQuota returns a problem if a quota is reached. raised has all of its limits, as in

@@ -101,8 +101,7 @@ func TestRepair_PaysEachPayoutExactlyOnce(t *testing.T) {
 		time.Sleep(time.Hour)
 		s.retryInBulk()
 		time.Sleep(time.Hour)
-		_, err := s.client.StartRedrive(s.ctx, sdk.RedriveConfig{})
-		s.must(err)
+		s.retryInBulk()
 		time.Sleep(time.Hour)
 
 		bank.mu.Lock()
