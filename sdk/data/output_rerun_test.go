@@ -188,7 +188,7 @@ func TestExport_ForkFromWithinATurnTakesItsOwn(t *testing.T) {
 		var logged func() string
 		s.client, logged = loggingClient(s.T, s.cluster)
 		fork := func(job exportJob, step string) exportJob {
-			id, err := s.client.Fork(s.Context(), job.ID(), step, repeatAll)
+			id, err := s.client.Fork(s.Context(), job.ID(), step, repeatAll, sdk.WithForce())
 			s.must(err)
 			return flatSales.Attach(s.client, id)
 		}

@@ -219,10 +219,13 @@ func TestAsk_ARewindOrForkThatRepeatsTheWaitAsksAgain(t *testing.T) {
 			o.answer(o.read("pay"), "No")
 			wantFailure(o.world, job, "ann:false")
 
+			job = submit(o.world, f, 0)
+			o.answer(o.read("pay"), "Yes")
+			wantFailure(o.world, job, "ann:true")
 			fork, err := o.Client().Fork(o.ctx, job.ID(), from, sdk.WithAnswers(anyway))
 			o.must(err)
-			o.answer(o.read("pay"), "Yes")
-			wantFailure(o.world, f.Attach(o.Client(), fork), "ann:true")
+			o.answer(o.read("pay"), "No")
+			wantFailure(o.world, f.Attach(o.Client(), fork), "ann:false")
 		}
 	})
 }

@@ -272,7 +272,7 @@ func TestRewind_HoldsADetachedJobWithAnotherDelay(t *testing.T) {
 			wantFailure(w, job)
 			hours.Store(next)
 			time.Sleep(time.Second)
-			w.must(w.Client().RetryFrom(w.ctx, job.ID(), "1"))
+			w.must(w.Client().RetryFrom(w.ctx, job.ID(), "1", sameKeys))
 		}
 		time.Sleep(time.Second)
 		w.wantHeld(job.ID(), "--resend")

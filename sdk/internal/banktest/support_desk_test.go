@@ -109,6 +109,7 @@ func (k *ticket) keys() []sdk.SubmitOption {
 var (
 	commandPattern = regexp.MustCompile("`fanfold ([^`]*)`")
 	keyPattern     = regexp.MustCompile(`idempotency key ([0-9A-Z]{26}/[^\s),;]*[^\s),;.])`)
+	sameKeyPattern = regexp.MustCompile("answer for it with `(--same-key [^`]*)`")
 	inputPattern   = regexp.MustCompile(`(?:present input|item) is (\{.*\})`)
 )
 
@@ -128,6 +129,10 @@ func (k *ticket) handle() {
 		}
 		if m := inputPattern.FindStringSubmatch(err.Error()); m != nil {
 			input = m[1]
+		}
+		if m := sameKeyPattern.FindStringSubmatch(err.Error()); m != nil { // the bank remembers every key
+			commands[len(commands)-1] += " " + m[1]
+			continue
 		}
 		commands = k.read(err.Error())
 	}
@@ -191,6 +196,7 @@ func (k *ticket) execute(ctx context.Context, api apiv1connect.FanfoldClient, wo
 	case verb == "job retry":
 		_, err = api.RetryJobWithInput(ctx, &apiv1.RetryJobWithInputRequest{
 			Id: words[2], Input: input, Step: flag("--step"), NoEffect: flags["--no-effect"],
+			Answers: &apiv1.Answers{SameKey: flags["--same-key"]},
 		})
 	case verb == "job fork":
 		_, err = api.ForkJob(ctx, &apiv1.ForkJobRequest{
