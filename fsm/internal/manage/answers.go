@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 )
 
@@ -30,7 +31,7 @@ func (e Effect) keepsKeyBy(a *fsmpb.Answers) bool {
 }
 
 func (e Effect) isRuledOutBy(a *fsmpb.Answers) bool {
-	return !e.Certain && slices.Contains(a.GetNoEffect(), e.Answer())
+	return e.mayBeAbsent() && slices.Contains(a.GetNoEffect(), e.Answer())
 }
 
 func (e Effect) repeatsBy(a *fsmpb.Answers) bool {
@@ -39,7 +40,7 @@ func (e Effect) repeatsBy(a *fsmpb.Answers) bool {
 
 // Accepts returns the fields of Answers that settle the effect.
 func (e Effect) Accepts() (fields []string) {
-	if !e.Certain {
+	if e.mayBeAbsent() {
 		fields = append(fields, "no_effect")
 	}
 	if e.mayKeepKey {
@@ -50,7 +51,7 @@ func (e Effect) Accepts() (fields []string) {
 
 // Name returns the name that every answer accepts for the effect.
 func (e Effect) Name() string {
-	if e.Certain {
+	if !e.mayBeAbsent() {
 		return e.Label
 	}
 	return e.Answer()
@@ -137,7 +138,9 @@ func (q Questions) String() string {
 	var all []string
 	for _, e := range q.Open[:min(len(q.Open), maxAsked)] {
 		text := "step " + e.Label + ": " + e.Why
-		if e.Key != "" {
+		if strings.HasSuffix(e.Key, "/") {
+			text += " (idempotency key " + e.Key + ", and all that begin with it)"
+		} else if e.Key != "" {
 			text += " (idempotency key " + e.Key + ")"
 		}
 		all = append(all, text)
@@ -175,7 +178,7 @@ func (q Questions) Refusal(action string, j *job.Job) *refusal.Refusal {
 	}
 	var choices []string
 	for _, choice := range [][2]string{
-		{"no_effect", "if nothing has happened under the key"},
+		{"no_effect", "if nothing has happened under the key, or under KEY#NAME for a Once"},
 		{"same_key", "to run it under its old key, which the service must still know (a call resumes its old job " +
 			"with its old input, and outbox.Transact rejects a changed input under the same key)"},
 		{"repeat", "to do the work again"},
@@ -185,6 +188,19 @@ func (q Questions) Refusal(action string, j *job.Job) *refusal.Refusal {
 		}
 	}
 	return refusal.New(refusal.CodeConflict, "this %s of job %s could repeat or skip an effect, so nothing was "+
-		"changed: %s. Check each step at its service, and answer for it with %s",
-		action, j.ID, q, strings.Join(choices, ", or "))
+		"changed: %s. Check each step at its service, and answer for it with %s%s",
+		action, j.ID, q, strings.Join(choices, ", or "), q.wayOut(action, j))
+}
+
+// wayOut returns the advice for work that has happened and must not be repeated, if no answer covers that.
+func (q Questions) wayOut(action string, j *job.Job) string {
+	lacksAnswer := slices.ContainsFunc(q.Open, func(e Effect) bool { return !e.mayKeepKey && !e.isCheck })
+	switch {
+	case !lacksAnswer, j.State == record.JobSuccess:
+		return ""
+	case action == "fork" && j.State.Ended():
+		return ". To keep the work that is done, use " + plainRetry(j) + ", or fork from a later step"
+	}
+	return ". If work that has happened must not be done again, give no answer: finish the rest by hand, or " +
+		"continue after it with `" + JobCommand(j, "fork") + " --from NEXT --result STEP=VALUE`"
 }

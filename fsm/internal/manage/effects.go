@@ -8,6 +8,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/uncertaineffect"
 )
@@ -34,6 +35,8 @@ type Effect struct {
 	sameKey    bool   // a plain retry would continue it under Key
 	isCheck    bool   // Why is something to check in the function's code, and there is no Key
 	mayKeepKey bool   // the answer "same key" applies
+	isPartial  bool   // a part of it has succeeded, so "no effect" cannot be true
+	round      uint32 // the retries of the job, if the step runs at most once
 	isEarlier  bool   // it was under a key that an earlier retry has replaced
 	list       string // the label of the list of child jobs that it is part of, or ""
 	job        *job.Job
@@ -42,14 +45,17 @@ type Effect struct {
 }
 
 // Answer returns the name by which an operator rules the effect out. Once a retry has given the step
-// another key, the name says so. The command of an earlier repair then does not vouch for that key,
-// which nobody has looked up.
+// another key, or an at-most-once step another attempt, the name says so. An earlier command then does
+// not vouch for what nobody has looked up.
 func (e Effect) Answer() string {
-	if epoch := e.job.Steps[e.step].Epoch; epoch > 0 {
-		return e.Label + "@" + strconv.FormatUint(uint64(epoch), 10)
+	if n := uint64(e.job.Steps[e.step].Epoch) + uint64(e.round); n > 0 {
+		return e.Label + "@" + strconv.FormatUint(n, 10)
 	}
 	return e.Label
 }
+
+// mayBeAbsent reports whether the answer "no effect" can be true.
+func (e Effect) mayBeAbsent() bool { return !e.Certain && !e.isPartial }
 
 func (e Effect) isAtMostOnce() bool { return !e.isCheck && e.job.AtMostOnce(e.job.Ref(e.step)) }
 
@@ -144,10 +150,18 @@ func hasSucceeded(a Ancestry, j *job.Job, i uint32, h dag.StepHistory) bool {
 	return result == nil || !job.DecodeResult(result).Dead
 }
 
+func (r *effectsReader) newEffect(j *job.Job, i uint32, in scope) Effect {
+	e := Effect{Label: in.label(j, i), sameKey: in.sameKeys, job: j, step: i}
+	if r.a.Since(meta.VersionAnswers) && e.isAtMostOnce() {
+		e.round = j.Round
+	}
+	return e
+}
+
 // ofStep lists the effects of a step that would start clean.
 func (r *effectsReader) ofStep(j *job.Job, i uint32, h dag.StepHistory, in scope) []Effect {
 	step := j.Plan.Steps[i].Step
-	e := Effect{Label: in.label(j, i), sameKey: in.sameKeys, job: j, step: i}
+	e := r.newEffect(j, i, in)
 	switch {
 	case step.Function():
 		return r.journal(j, i, in).ofWhole()
@@ -181,6 +195,9 @@ func (r *effectsReader) ofTask(e Effect, h dag.StepHistory) (all []Effect) {
 	case hasSucceeded(r.a, j, e.step, h):
 		e.Certain = true
 		e.Why = whySucceeded
+	case s.Saves > 0 && r.a.Since(meta.VersionAnswers):
+		e.isPartial = true
+		e.Why = "it has saved progress, so a part of its work is done, perhaps under KEY#NAME for a Once"
 	case s.Saves > 0:
 		e.Why = "it has saved progress"
 	case !s.OnlyRejected():

@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 )
@@ -208,7 +209,12 @@ func (p *planner) refuseOpen() *refusal.Refusal {
 	}
 	advice := "If that holds, run " + command
 	if hasKeys {
-		advice = "Look up the key at the service that the step calls. If nothing has happened under it, run " + command
+		keys := "the key"
+		if p.a.Since(meta.VersionAnswers) { // earlier entries have stored the text
+			keys = "the key (KEY#NAME for a Once, and all that begin with it if it ends in /)"
+		}
+		advice = "Look up " + keys + " at the service that the step calls. If nothing has happened under it, run " +
+			command
 	}
 	once := slices.IndexFunc(p.open, Effect.isAtMostOnce)
 	switch {

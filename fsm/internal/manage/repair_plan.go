@@ -8,6 +8,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -267,6 +268,10 @@ func (p *planner) step(c *InputChange, j *job.Job, i uint32, h dag.StepHistory, 
 		}
 	}
 	in.sameKeys = in.sameKeys && action == dag.RerunResume
+	if !changed && action == dag.RerunResume && p.a.Since(meta.VersionAnswers) && j.AtMostOnce(j.Ref(i)) {
+		p.confirm(p.ofResumed(j, i, h, in))
+		return nil
+	}
 	effects := p.ofStep(j, i, h, in)
 	if !changed {
 		p.confirm(effects)
@@ -347,7 +352,7 @@ func (c *InputChange) runningSource(s *dag.Step) dag.StepID {
 func (p *planner) confirm(effects []Effect) (rest []Effect) {
 	for _, e := range effects {
 		p.succeeded[e.Label] = p.succeeded[e.Label] || e.Certain
-		if !e.Certain && slices.Contains(p.asked.NoEffect, e.Answer()) {
+		if e.mayBeAbsent() && slices.Contains(p.asked.NoEffect, e.Answer()) {
 			p.confirmed = append(p.confirmed, e)
 		} else if !p.leavesToWalk(e) {
 			rest = append(rest, e)
@@ -368,6 +373,10 @@ func (p *planner) ruleOut(j *job.Job, effects []Effect) *refusal.Refusal {
 	for _, e := range p.confirm(effects) {
 		if e.Certain {
 			return p.refuseRepetition(j, e)
+		}
+		if e.isPartial {
+			e.mayKeepKey = e.job.ID == p.top.ID && !e.isAtMostOnce()
+			return Questions{Open: []Effect{e}}.Refusal("retry", p.top)
 		}
 		p.open = append(p.open, e)
 	}

@@ -159,14 +159,9 @@ func ofForks(j *job.Job) []Effect {
 
 // ofAtMostOnce lists the effects of an at-most-once step that resumes.
 func (w *repeatsWalk) ofAtMostOnce(j *job.Job, i uint32, h dag.StepHistory, in scope) []Effect {
-	effects := w.ofStep(j, i, h, in)
+	effects := w.ofResumed(j, i, h, in)
 	for n := range effects {
-		e := &effects[n]
-		if e.Certain { // the items that have succeeded stay
-			e.Certain = false
-			e.Why = "an item may have lost its response"
-		}
-		e.Why = "it runs at most once, and " + e.Why
+		effects[n].Why = "it runs at most once, and " + effects[n].Why
 	}
 	return effects
 }
@@ -257,8 +252,7 @@ func (w *repeatsWalk) resumeChildren(j *job.Job, i uint32, in scope) {
 		before := len(w.Open)
 		switch {
 		case isTolerated:
-		case child != nil && isAlwaysSafe(child.Plan.Graph): // the children of a list share their graph
-			return
+		case child != nil && isAlwaysSafe(child.Plan.Graph): // this saves budget in a long list
 		case child != nil:
 			w.resume(child, below)
 		case w.a.Get(record.KeyResult(at)) == nil:
