@@ -129,7 +129,8 @@ var commands = []command{
 	row(deferrable, (*fsmpb.Command).GetSendSignal, namespaces.SendSignal).since(meta.VersionSignals),
 	row(deferrable, (*fsmpb.Command).GetPurgeReplies, signals.PurgeReplies).since(meta.VersionAccounts),
 	row(deferrable, (*fsmpb.Command).GetCreateLink, signals.CreateLink).since(meta.VersionSignals),
-	row(inOrder, (*fsmpb.Command).GetUseLink, signals.UseLink).since(meta.VersionSignals),
+	row(deferrable, (*fsmpb.Command).GetUseLink, signals.UseLink).since(meta.VersionSignals).
+		inOrderBefore(meta.VersionLinksClose),
 }
 
 func submitJob(t *txn.Tx, c *fsmpb.SubmitJob) txn.Answer {
@@ -161,7 +162,7 @@ func resumeQueue(t *txn.Tx, c *fsmpb.ResumeQueue) txn.Answer {
 func note(*txn.Tx, *fsmpb.Note) txn.Answer { return txn.Answer{} }
 
 // ordering says what happens to a command whose entry has spent its work budget. It is part of the
-// entry's effect, so the ordering of an existing command must not change.
+// entry's effect, so the ordering of an existing command changes only with a cluster version.
 type ordering bool
 
 const (
@@ -176,6 +177,7 @@ const (
 type command struct {
 	message  proto.Message // a nil pointer of the command's type
 	ordering ordering
+	ordered  uint32 // the cluster version from which its ordering applies
 	gate     uint32 // the cluster version from which it may be proposed; 0 for any
 	run      func(*txn.Tx, *fsmpb.Command) txn.Answer
 }
@@ -191,6 +193,12 @@ func row[M proto.Message](o ordering, get func(*fsmpb.Command) M, run func(*txn.
 // affect how the command is applied.
 func (c command) since(gate uint32) command {
 	c.gate = gate
+	return c
+}
+
+// inOrderBefore returns the row of a command that always runs below a cluster version.
+func (c command) inOrderBefore(version uint32) command {
+	c.ordered = version
 	return c
 }
 
@@ -243,7 +251,7 @@ func (features) Run(t *txn.Tx, c *fsmpb.Command) (a txn.Answer, known bool) {
 }
 
 // Deferrable reports whether a command may be put into a later entry when the budget is spent.
-func (features) Deferrable(c *fsmpb.Command) bool {
+func (features) Deferrable(t *txn.Tx, c *fsmpb.Command) bool {
 	cmd := commandOf(c)
-	return cmd != nil && cmd.ordering == deferrable
+	return cmd != nil && cmd.ordering == deferrable && t.Since(cmd.ordered)
 }

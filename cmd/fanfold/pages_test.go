@@ -19,7 +19,7 @@ import (
 
 var (
 	printedID   = regexp.MustCompile(`\b[0-9A-HJKMNP-TV-Z]{26}\b`)
-	placeholder = regexp.MustCompile(`^(ID|BATCH|DELIVERY|PAYOUT|ORDER|START|END)$`)
+	placeholder = regexp.MustCompile(`^(ID|BATCH|DELIVERY|PAYOUT|ORDER|ORIGINAL|START|END)$`)
 	varies      = regexp.MustCompile(`leader\b|follower\b|whsec_\S+|\b[0-9A-HJKMNP-TV-Z]{26}\b|\d+(?:ms|s)?\b|\d+|\s{2,}`)
 	appliedRow  = regexp.MustCompile(` true +\d`) // a reachable node that has applied an entry
 	aside       = regexp.MustCompile(`\s{2,}.*$|\s#.*$`)

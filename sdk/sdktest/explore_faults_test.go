@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -41,7 +42,12 @@ func wantFound(
 	if sdktest.TryExplore(t, unit, 0, buggy, append(opts, sdktest.Replay(want))...) == nil {
 		t.Errorf("the replay of %s passed", want)
 	}
-	opts = append(opts, skipBasicFaults)
+	if step, ok := strings.CutSuffix(want, ":lost-response"); ok { // it needs "cancel", which is tried first
+		want = step + ":cancel"
+		opts = append(opts, sdktest.SkipFaults("crash", "retry", "fail", "cancel-before", "redrive"))
+	} else {
+		opts = append(opts, skipBasicFaults)
+	}
 	if found := sdktest.TryExplore(t, unit, 0, buggy, opts...); found == nil || found.Schedule != want {
 		t.Errorf("found %v, want %s", found, want)
 	}
@@ -97,7 +103,7 @@ func TestExplore_WorksInRealTime(t *testing.T) {
 	testrun.Slow(t)
 	var log string
 	wantFound(t, "subscription/trial:stall", subscription, statusStore(0), sdktest.RealTime(), sdktest.LogTo(&log))
-	wantLogged(t, log, true, `subscription/trial .* stall lost-response drain\n`)
+	wantLogged(t, log, true, `subscription/trial .* stall drain\n`)
 }
 
 func TestExplore_FindsARefundThatNeedsTheResult(t *testing.T) {
@@ -151,7 +157,7 @@ func TestExplore_FindsASubmissionThatIsRepeatedWithoutAKey(t *testing.T) {
 			}
 			return err
 		}}
-	}, sdktest.SkipFaults("stall", "lost-response"))
+	}, sdktest.SkipFaults("stall", "drain"))
 }
 
 // The check sees only the error of the first job, so it cannot excuse a failure of the second.
@@ -217,7 +223,7 @@ func TestExplore_AimsAtEachItemOfAMap(t *testing.T) {
 	sdktest.Explore(t, flow, []int{1, 2, 3}, func() sdktest.Scenario[[]int] {
 		return sdktest.Scenario[[]int]{Check: func([]int, error) error { return nil }}
 	}, sdktest.Fake(kitPay, attemptNumber), skipBasicFaults, sdktest.LogTo(&log))
-	wantLogged(t, log, true, "under 6 schedules of faults; 3 more had a fault without effect; skipped")
+	wantLogged(t, log, true, "under 3 schedules of faults; 3 more had a fault without effect; skipped")
 }
 
 func TestExplore_GivesUpOnEndlessJobs(t *testing.T) {

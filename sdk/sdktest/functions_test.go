@@ -196,7 +196,7 @@ func TestFunctions_Limits(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		explanation, err := c.Client().Explain(t.Context(), held.ID())
-		if err != nil || !strings.Contains(explanation.String(), "at most 25000 entries: continue as new") {
+		if err != nil || !strings.Contains(explanation.String(), "the journal is full, at 25000 entries") {
 			t.Errorf("25,001 entries: %v, %v", explanation, err)
 		}
 		if n, err := run(saga, 1001); n != 1001 || err != nil || undone.Load() != 0 { // more than one page

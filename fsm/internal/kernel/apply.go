@@ -116,7 +116,7 @@ func (m *Machine) apply(e txn.LogEntry, entry *fsmpb.Entry) *txn.Result {
 	t.Cost = 0 // a fresh budget, so that timers cannot starve commands
 	for i, c := range entry.Commands {
 		t.Enter(txn.Site{Phase: txn.PhaseCommand, N: uint64(i)})
-		if i > 0 && t.Spent() && m.features.Deferrable(c) {
+		if i > 0 && t.Spent() && m.features.Deferrable(t, c) {
 			t.Result.Answers[i].Again = true
 			continue
 		}

@@ -20,7 +20,7 @@ type Checker struct {
 type features interface {
 	txn.Hooks
 	// Deferrable reports whether a command may be left to a later entry when the budget is spent.
-	Deferrable(c *fsmpb.Command) bool
+	Deferrable(t *txn.Tx, c *fsmpb.Command) bool
 	// Load reads the features' in-memory state from the store.
 	Load(m *Machine)
 	// WouldReopen is MayReopen for the dry run of a retry.
