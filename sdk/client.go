@@ -32,6 +32,9 @@ type ClientConfig struct {
 	// Addresses lists nodes or proxies, each as host:port or as a URL, which may have a path prefix.
 	// One is enough; list all nodes, or a load balancer, to tolerate a failure. Default
 	// 127.0.0.1:7400, which is an error if FANFOLD_ADDR names another node; see [FromEnv].
+	//
+	// With a token, host:port means TLS, except on loopback. For nodes without TLS, write
+	// http://host:port.
 	Addresses []string
 	// Namespace is the namespace of this client's jobs and workers. Default "default".
 	Namespace string
@@ -68,6 +71,10 @@ type ClientConfig struct {
 
 	source    string // the environment variable that Addresses came from, if any
 	sourceErr error  // why source could not be read; NewClient returns it
+}
+
+func (cfg *ClientConfig) sendsToken() bool {
+	return cfg.HTTPClient == nil && (cfg.Token != "" || cfg.WorkerToken != "")
 }
 
 const defaultAddress = "127.0.0.1:7400"
@@ -150,6 +157,9 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 		baseURL = wire.SecureURL
 	}
 	for i, a := range cfg.Addresses {
+		if cfg.sendsToken() {
+			a = wire.ForToken(a)
+		}
 		u, err := baseURL(a)
 		if err != nil && cfg.source != "" {
 			err = fmt.Errorf("%s: %w", cfg.source, err)

@@ -2,6 +2,7 @@ package sdk
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"iter"
@@ -30,6 +31,10 @@ func (c *Client) Call(ctx context.Context, f func(context.Context, apiv1connect.
 
 // At returns the raw API of one node, without retries. Use it to ask a node about itself.
 func (c *Client) At(address string) (apiv1connect.FanfoldClient, error) {
+	allowsClearText := slices.ContainsFunc(c.cfg.Addresses, func(a string) bool { return strings.HasPrefix(a, "http://") })
+	if c.cfg.sendsToken() && !allowsClearText {
+		address = wire.ForToken(address)
+	}
 	baseURL := wire.BaseURL
 	if c.secure {
 		baseURL = wire.SecureURL
@@ -250,11 +255,27 @@ func (c *Client) classify(base string, err error) verdict {
 	if strings.Contains(err.Error(), "invalid UTF-8") { // the request cannot be encoded
 		return verdict{err: &APIError{Code: "INVALID", Message: err.Error(), kind: ErrInvalid}, final: true}
 	}
+	if wrong := c.wrongTLS(base, err); wrong != nil {
+		return verdict{err: wrong, final: true}
+	}
 	// A transport error. The request may have arrived, unless dialing failed.
 	var op *net.OpError
 	unreachable := errors.As(err, &op) && op.Op == "dial"
 	c.router.NoteFailure(base)
 	return verdict{err: err, unknown: !unreachable}
+}
+
+// wrongTLS returns an error with advice if a client that has a token but no certificates has failed
+// its handshake with base. Once any node has responded the settings are right, and it returns nil.
+func (c *Client) wrongTLS(base string, err error) error {
+	if c.secure || !c.cfg.sendsToken() || c.reach.responded.Load() {
+		return nil
+	}
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
+		return fmt.Errorf("%w: set %s or ClientConfig.Certificates to a directory with the cluster's ca.crt",
+			err, certificatesVariable)
+	}
+	return wire.NoTLS(base, err)
 }
 
 // isDenied reports whether the error of a call means that the cluster rejects the client's

@@ -16,6 +16,7 @@ using System.Net.Security;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
@@ -53,7 +54,7 @@ public enum ScheduleOverlap { Skip, Allow, QueueOne, CancelOld }
 
 public sealed class FanfoldOptions
 {
-    /// <summary>The nodes, as HOST:PORT or URLs, separated by commas.</summary>
+    /// <summary>The nodes, as HOST:PORT or URLs, separated by commas. With a token, HOST:PORT means TLS, except on loopback.</summary>
     public string Address { get; set; } = Variable("ADDR") ?? "127.0.0.1:7400";
     public string Namespace { get; set; } = "default";
     /// <summary>A directory from `fanfold tls`, which is read at startup.</summary>
@@ -628,14 +629,15 @@ internal sealed class Connection : IDisposable
     // Opening a connection needs the thread pool, so no other request may take the one of Send.
     private readonly HttpClient reserved;
     private readonly string[] nodes;
+    private readonly bool hasOnlyToken;
     private readonly Uplink uplink;
     private volatile bool isExpectRefused; // by a proxy, which then gets large reports unasked
     private int current;
 
     internal Connection(FanfoldOptions options, string? token)
     {
-        var scheme = options.Certificates is null ? "http://" : "https://";
-        nodes = [.. options.Address.Split(',', StringSplitOptions.TrimEntries).Select(a => (a.Contains("://") ? a : scheme + a).TrimEnd('/'))];
+        nodes = [.. options.Address.Split(',', StringSplitOptions.TrimEntries).Select(a => UrlOf(a, options.Certificates, token))];
+        hasOnlyToken = options.Certificates is null && !string.IsNullOrEmpty(token);
         var tls = options.Certificates is { } directory ? ReadCertificates(directory) : new();
         http = NewClient(tls, token);
         reserved = NewClient(tls, token);
@@ -646,6 +648,17 @@ internal sealed class Connection : IDisposable
 
     // A request has succeeded, so an error that is not a node's comes from a proxy that may recover.
     internal bool Reached { get; private set; }
+
+    // With a token, no scheme means TLS. A node's rejection would come when the token has crossed the network.
+    internal static string UrlOf(string address, string? certificates, string? token)
+    {
+        if (address.Contains("://")) return address.TrimEnd('/');
+        var secure = certificates is not null || (!string.IsNullOrEmpty(token) && !IsLoopback(address));
+        return (secure ? "https://" : "http://") + address.TrimEnd('/');
+    }
+
+    // Names are not resolved, because DNS may give another answer when the client connects.
+    private static bool IsLoopback(string address) => Uri.TryCreate("http://" + address, UriKind.Absolute, out var url) && url.IsLoopback;
 
     internal static long Millis(TimeSpan span) => (long)Math.Max(0, Math.Ceiling(span.TotalMilliseconds));
 
@@ -759,6 +772,13 @@ internal sealed class Connection : IDisposable
             var isJson = responseType == JsonType;
             var json = Decode(isJson ? bytes : "{}"u8);
             return (int)response.StatusCode switch { 200 when isJson => json, 202 => default, var status => throw ErrorOf(status, json) };
+        }
+        catch (HttpRequestException e) when (hasOnlyToken && !Reached && e.InnerException is AuthenticationException)
+        {
+            // The exception does not tell a node without TLS from an unknown CA, except in its translated text.
+            var advice = "with a token, TLS is the default: if the nodes use TLS, set FANFOLD_TLS to a directory with their ca.crt; "
+                + $"if not, write http://{new Uri(url).Authority} to send the token in clear text";
+            throw new FanfoldException("TLS", $"{url}: {e.GetBaseException().Message}; {advice}", e);
         }
         catch (Exception e) when (e is HttpRequestException or IOException or JsonException or OperationCanceledException && !cancel.IsCancellationRequested)
         {

@@ -77,6 +77,10 @@ func newRemote(life context.Context, cfg sdk.ClientConfig, logger *slog.Logger) 
 		c.transport.DialTLSContext = anonymousTLS(dial, folder)
 	}
 	for _, address := range cfg.Addresses {
+		isURL := strings.Contains(address, "://")
+		if cfg.Token != "" || cfg.WorkerToken != "" { // as the client does; visitors send tokens too
+			address = wire.ForToken(address)
+		}
 		text, err := baseURL(address)
 		if err != nil {
 			return nil, err
@@ -85,7 +89,7 @@ func newRemote(life context.Context, cfg sdk.ClientConfig, logger *slog.Logger) 
 		if err != nil {
 			return nil, err
 		}
-		c.nodes = append(c.nodes, &endpoint{base: base, isURL: strings.Contains(address, "://")})
+		c.nodes = append(c.nodes, &endpoint{base: base, isURL: isURL})
 	}
 	context.AfterFunc(life, c.transport.CloseIdleConnections)
 	return c, nil

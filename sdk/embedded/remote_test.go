@@ -34,7 +34,7 @@ func newMockCluster(t *testing.T, behaviors ...string) *mockCluster {
 	pipes := pipenet.New()
 	cfg := sdk.ClientConfig{Dialer: pipes.Dialer("application"), Token: "ff_application"}
 	for i, behavior := range behaviors {
-		address := fmt.Sprintf("n%d:7400", i)
+		address := fmt.Sprintf("127.0.0.%d:7400", i+1)
 		cfg.Addresses = append(cfg.Addresses, address)
 		if behavior != "down" {
 			server := &http.Server{Handler: m.handler(t, behavior)}

@@ -122,7 +122,8 @@ func (n *Node) awaitLeadership(dir string) (*engine.Engine, error) {
 // attach gives the application its client and handlers for the running node.
 func (n *Node) attach(cfg Config) (err error) {
 	c := cfg.Client
-	c.Addresses, c.Dialer, c.Certificates, c.HTTPClient = []string{n.network.address}, n.network.dial, "", nil
+	c.Addresses = []string{"http://" + n.network.address} // it stays in the process, so a token needs no TLS
+	c.Dialer, c.Certificates, c.HTTPClient = n.network.dial, "", nil
 	c.Logger = cmp.Or(c.Logger, cfg.Logger)
 	if n.client, err = sdk.NewClient(c); err != nil {
 		return err

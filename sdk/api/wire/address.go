@@ -1,7 +1,11 @@
 package wire
 
 import (
+	"crypto/tls"
+	"errors"
 	"fmt"
+	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -36,6 +40,39 @@ func SecureURL(address string) (string, error) {
 		return "", fmt.Errorf("address %q does not use TLS, but certificates are set: use https://, or omit the certificates", address)
 	}
 	return base, err
+}
+
+// ForToken returns an address as a client with a token must use it: without a scheme it means TLS,
+// except on loopback. A node's rejection would come too late, when the token has crossed the network.
+// Host names are not resolved, because DNS may give another answer when the client connects.
+func ForToken(address string) string {
+	if strings.Contains(address, "://") {
+		return address
+	}
+	u, err := url.Parse("http://" + address)
+	if err != nil || u.Port() == "" {
+		return address // BaseURL rejects it
+	}
+	ip, _ := netip.ParseAddr(u.Hostname()) // the zero value for a name
+	if ip.IsLoopback() || strings.EqualFold(u.Hostname(), "localhost") {
+		return address
+	}
+	return "https://" + address
+}
+
+// ErrNoTLS reports that a node has answered a TLS handshake in clear text. Clients never fall back,
+// because anyone on the path could send that answer.
+var ErrNoTLS = errors.New("does not use TLS")
+
+// NoTLS returns ErrNoTLS with advice if that is why a request to base has failed, and otherwise nil.
+func NoTLS(base string, err error) error {
+	_, isNoRecord := errors.AsType[tls.RecordHeaderError](err)
+	if !isNoRecord && !errors.Is(err, http.ErrSchemeMismatch) {
+		return nil
+	}
+	host := strings.TrimPrefix(base, "https://")
+	return fmt.Errorf("%s %w, which is the default with a token: to send the token in clear text, write http://%s",
+		host, ErrNoTLS, host)
 }
 
 // Follow returns the URL for the host:port that a node has redirected the client to, or false if

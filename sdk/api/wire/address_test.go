@@ -24,3 +24,18 @@ func TestFollow_WhoWasGivenHTTPSNeverSpeaksPlainHTTP(t *testing.T) {
 		}
 	}
 }
+
+func TestForToken_OnlyLoopbackOrHTTPMeansClearText(t *testing.T) {
+	for _, address := range []string{
+		"127.0.0.1:1", "127.9.9.9:1/prefix", "[::1]:1", "LocalHost:1", "http://a:1", "https://a", "no-port",
+	} {
+		if got := ForToken(address); got != address {
+			t.Errorf("%s: got %s, want it unchanged", address, got)
+		}
+	}
+	for _, address := range []string{"a:1", "10.0.0.1:1", "[fd00::1]:1", "127.0.0.1.example:1", "localhost.example:1"} {
+		if got, want := ForToken(address), "https://"+address; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

@@ -10,6 +10,23 @@ internal static class ClientTests
         await Check.Fails("INVALID", app.Jobs.EnqueueAsync(new JobType<int>("charge"), 1, key: ""));
     }
 
+    public static async Task WithATokenNoSchemeMeansTls(App app)
+    {
+        foreach (var address in "a:1 10.0.0.1:1 [fd00::1]:1 127.0.0.1.example:1 localhost.example:1".Split(' '))
+        {
+            Check.Equal("https://" + address, Connection.UrlOf(address, null, "token"));
+            Check.Equal("http://" + address, Connection.UrlOf(address, null, null));
+            Check.Equal("http://" + address, Connection.UrlOf("http://" + address, null, "token"));
+        }
+        foreach (var address in "127.9.9.9:1 [::1]:1 localhost:1".Split(' '))
+        {
+            Check.Equal("http://" + address, Connection.UrlOf(address, null, "token"));
+        }
+        app.Options.Address = "https://" + app.Options.Address; // the node has no TLS
+        app.Options.Token = "token";
+        await Check.Fails("TLS", app.Jobs.CallAsync("ClusterStatus", new { }));
+    }
+
     public static async Task ASecondAddFanfoldKeepsTheOptionsOfTheFirst(App app)
     {
         app.Services.AddKeyedSingleton<object>("other", new object());

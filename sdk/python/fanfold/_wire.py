@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import functools
 import http.client
+import ipaddress
 import json
 import mmap
 import os
@@ -201,6 +202,15 @@ def base_url(address: str, scheme: str = "http") -> str:
     raise Invalid(f"address {address!r} is not host:port or a URL such as https://jobs.example.org/fanfold")
 
 
+def _is_loopback(address: str) -> bool:
+    """Names are not resolved, because DNS may give another answer when the client connects."""
+    host = urlsplit(base_url(address)).hostname or ""
+    try:
+        return host == "localhost" or ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return False
+
+
 class Nodes:
     """The nodes of a cluster, and which to ask next."""
 
@@ -217,10 +227,10 @@ class Nodes:
             raise Invalid("the token contains invalid characters: pass it exactly as `fanfold token create` printed it")
         self.shown = {"Authorization": f"Bearer {token}"} if token else {}
         self._folder = Folder(folder) if folder and tls is None else None
-        scheme = "https" if self._folder else "http"
         if isinstance(addresses, str):
             addresses = [a for a in addresses.replace(",", " ").split() if a]
-        self._given = [base_url(a, scheme) for a in addresses]
+        # With a token, no scheme means TLS. A node's rejection would come when the token has crossed the network.
+        self._given = [base_url(a, "https" if self._folder or (token and not _is_loopback(a)) else "http") for a in addresses]
         if self._folder and any(not g.startswith("https://") for g in self._given):
             raise Invalid("an address begins with http://, but certificates are set: use https://, or omit the certificates")
         if not self._given:
@@ -352,9 +362,12 @@ class Nodes:
         try:
             conn.connect()
         except ssl.SSLCertVerificationError as e:
-            raise Error(f"{node}: {e}; pass certificates= a directory with its CA, or tls= a context that trusts it", "TLS") from e
+            raise Error(f"{node}: {e}; set FANFOLD_TLS or certificates= to a directory with its CA, or pass tls= a context that trusts it", "TLS") from e
         except OSError as e:
             if getattr(e, "reason", "") == "WRONG_VERSION_NUMBER":
+                if self.shown and not self._folder:
+                    advice = f"to send the token in clear text, write http://{u.netloc}{u.path}"
+                    raise Error(f"{u.netloc} does not use TLS, which is the default with a token: {advice}", "TLS") from e
                 raise Error(f"{node} does not speak TLS: start that node with --tls, or call it without certificates", "TLS") from e
             raise Lost(e, False) from e
         conn.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

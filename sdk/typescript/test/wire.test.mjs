@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { test } from "node:test";
+import { Fanfold } from "fanfold";
 import { envelope, messagesOf } from "../dist/wire/connect.js";
 import messages from "../dist/wire/messages.js";
 import { bool, bytes, opaque, text, uint, uint64 } from "../dist/wire/protobuf.js";
@@ -52,9 +55,32 @@ test("a stream's messages do not depend on how it is split", async () => {
 test("addresses and tokens", () => {
   const env = { FANFOLD_ADDR: "a:1, https://b/prefix/,[::1]:80", FANFOLD_TOKEN: "app\n", FANFOLD_WORKER_TOKEN: "work" };
   const { urls, token, workerToken } = targetOf({}, env);
-  assert.deepEqual([urls, token, workerToken], [["http://a:1", "https://b/prefix", "http://[::1]"], "app", "work"]);
+  assert.deepEqual([urls, token, workerToken], [["https://a:1", "https://b/prefix", "http://[::1]"], "app", "work"]);
   assert.equal(targetOf({ token: "only" }, {}).workerToken, "only");
   assert.equal(targetOf({ workerToken: "only" }, {}).token, "only");
   for (const address of ["host", "redis://a:1", "http://user@a:1", "", []]) assert.throws(() => targetOf({ address }, {}), { code: "INVALID" });
   assert.throws(() => targetOf({ token: "se\ncret" }, {}), ({ message }) => !message.includes("cret"));
+});
+
+test("with a token, no scheme means TLS except on loopback", () => {
+  const urlOf = (options) => targetOf(options, {}).urls[0];
+  for (const address of ["a:1", "10.0.0.1:1", "[fd00::1]:1", "127.0.0.1.example:1", "localhost.example:1"]) {
+    assert.equal(urlOf({ address, token: "t" }), `https://${address}`);
+    assert.equal(urlOf({ address, workerToken: "t" }), `https://${address}`);
+    assert.equal(urlOf({ address }), `http://${address}`);
+    assert.equal(urlOf({ address: `http://${address}`, token: "t" }), `http://${address}`);
+  }
+  for (const address of ["127.9.9.9:1", "[::1]:1", "localhost:1"]) assert.equal(urlOf({ address, token: "t" }), `http://${address}`);
+});
+
+test("a node without TLS fails at once, and gets no token", async (t) => {
+  let requests = 0;
+  const server = createServer(() => requests++).listen(0, "127.0.0.1");
+  t.after(() => server.close());
+  await once(server, "listening");
+  const address = `127.0.0.1:${server.address().port}`;
+  const client = new Fanfold({ address: `https://${address}`, token: "t", certificates: "" });
+  t.after(() => client.close());
+  await assert.rejects(client.call("ListTokens"), { code: "TLS", message: new RegExp(`write http://${address}`) });
+  assert.equal(requests, 0);
 });

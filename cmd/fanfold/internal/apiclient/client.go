@@ -64,10 +64,21 @@ func New(addresses []string) *Client { return NewSecure(addresses, nil, "") }
 // NewSecure is New with credentials. If folder is nil, https:// addresses are verified with the
 // system's CAs. token, if not empty, is sent with each call.
 func NewSecure(addresses []string, folder *certs.Folder, token string) *Client {
-	if folder == nil {
-		return newClient(addresses, nil, token)
+	if folder != nil {
+		return newClient(addresses, folder.Dialed, token)
 	}
-	return newClient(addresses, folder.Dialed, token)
+	if token != "" {
+		addresses = ForToken(addresses)
+	}
+	return newClient(addresses, nil, token)
+}
+
+// ForToken applies wire.ForToken to each address.
+func ForToken(addresses []string) (secured []string) {
+	for _, address := range addresses {
+		secured = append(secured, wire.ForToken(address))
+	}
+	return secured
 }
 
 // NewOperator is New for a command that has the cluster's secret, and so needs no token.
@@ -151,7 +162,14 @@ func (c *Client) baseURL(address string) (string, error) {
 	if c.secure {
 		return wire.SecureURL(address)
 	}
-	return wire.BaseURL(address)
+	if strings.Contains(address, "://") {
+		return wire.BaseURL(address)
+	}
+	// Members advertise themselves without a scheme, and inherit that of the given addresses.
+	if base, ok := wire.Follow(c.addresses, address); ok {
+		return base, nil
+	}
+	return wire.SecureURL(address)
 }
 
 // follow returns the URL for an address that a node has advertised, and whether it may be called.
@@ -196,6 +214,9 @@ func (c *Client) Get(ctx context.Context, address, path string) (*http.Response,
 		return nil, err
 	}
 	answer, err := by.Do(request)
+	if plain := wire.NoTLS(base, err); plain != nil && !c.secure {
+		return nil, plain
+	}
 	if err != nil || answer.StatusCode == http.StatusOK {
 		return answer, err
 	}

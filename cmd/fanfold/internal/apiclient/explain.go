@@ -47,6 +47,12 @@ func Passing(err error) bool {
 	return code == exit.Unavailable || code == exit.WaitOver
 }
 
+// IsUntrusted reports whether a request has failed because the node has another CA or secret.
+func IsUntrusted(err error) bool {
+	_, unknown := errors.AsType[x509.UnknownAuthorityError](err)
+	return unknown || errors.Is(err, secret.ErrOther)
+}
+
 // explain adds an exit code and a next step to an API error.
 func (c *Client) explain(ctx context.Context, err error) error {
 	if err == nil {
@@ -78,6 +84,9 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	if errors.Is(err, secret.ErrOther) {
 		return exit.With(exit.Denied, "give --secret-file the file that the nodes have",
 			fmt.Errorf("the node at %s has another secret", strings.Join(c.addresses, " or ")))
+	}
+	if plain := wire.NoTLS(c.First(), err); plain != nil && !c.secure {
+		return exit.With(exit.Usage, "", plain)
 	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return exit.With(exit.Denied, "set --tls or FANFOLD_TLS to a directory that contains the cluster's CA",

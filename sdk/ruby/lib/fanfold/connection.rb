@@ -23,14 +23,15 @@ module Fanfold
       raise Error.new("HTTP", "the response is not from a node", status: 200)
     end
 
+    # Names are not resolved, because DNS may give another answer when the client connects.
+    LOOPBACK = /\A(localhost|::1|127(\.(25[0-5]|2[0-4]\d|1?\d?\d)){3})\z/i
+
     attr_reader :uplink
 
     def initialize(address, certificates, token)
       @certificates = certificates
       @uplink = Uplink.new { |padding, wait| request("/v1/worker/report", %(#{padding}{"reports":[]}), wait:) }
-      @nodes = Array(address).join(",").split(",").map(&:strip).map do |node|
-        URI((node.include?("://") ? node : "http#{"s" if certificates}://#{node}").chomp("/"))
-      end
+      @nodes = Array(address).join(",").split(",").map { |node| url_of(node.strip, token) }
       if @nodes.empty? || !@nodes.all?(certificates ? URI::HTTPS : URI::HTTP)
         raise Error.new("INVALID", "an address must be HOST:PORT or a URL, which with certificates needs https")
       end
@@ -115,6 +116,14 @@ module Fanfold
 
     private
 
+    # With a token, no scheme means TLS. A node's rejection would come when the token has crossed the network.
+    def url_of(address, token)
+      return URI(address.chomp("/")) if address.include?("://")
+
+      secure = @certificates || (!token.to_s.empty? && !LOOPBACK.match?(URI("http://#{address}").hostname))
+      URI("http#{"s" if secure}://#{address.chomp("/")}")
+    end
+
     def take
       @lock.synchronize do
         @idle = [] unless @pid == Process.pid # the parent process still uses them
@@ -135,6 +144,20 @@ module Fanfold
     def connect(node)
       options = { use_ssl: node.scheme == "https", open_timeout: 3, keep_alive_timeout: 30, max_retries: 0 }
       Net::HTTP.start(node.hostname, node.port, nil, options.merge(tls_options))
+    rescue OpenSSL::SSL::SSLError => e
+      advice = tls_advice(node, e)
+      raise(advice ? Error.new("TLS", "#{node}: #{e.message}; #{advice}") : e)
+    end
+
+    # Once a node has answered, the settings are right, and a failed handshake is retried.
+    def tls_advice(node, error)
+      return if @answered || @certificates || !@headers.key?("Authorization")
+
+      case error.message
+      when /wrong version number|record layer failure|packet length too long/
+        "with a token, TLS is the default: to send the token in clear text, write #{node.to_s.sub("https", "http")}"
+      when /certificate verify failed/ then "set FANFOLD_TLS to a directory with the cluster's ca.crt"
+      end
     end
 
     # The files are read for each connection, so renewed certificates need no restart.

@@ -161,7 +161,14 @@ export class Nodes {
     const message = `${node}: ${cause.message.trim() || cause.code}`;
     const problem = tlsProblem.test(cause.code ?? "");
     // Once the settings have worked, a TLS error concerns one node, or is about to be repaired.
-    if (problem && !this.#answered) return new FanfoldError("TLS", `${message}; check FANFOLD_TLS`, { cause });
+    if (problem && !this.#answered) {
+      const { token, certificates } = this.#target;
+      const isPlain = token && !certificates && /wrong.version.number|packet.length.too.long/i.test(cause.message);
+      const advice = isPlain
+        ? `with a token, TLS is the default: to send the token in clear text, write ${node.replace("https:", "http:")}`
+        : "check FANFOLD_TLS";
+      return new FanfoldError("TLS", `${message}; ${advice}`, { cause });
+    }
     const unsent = problem || ["connect", "getaddrinfo"].includes(cause.syscall ?? "") || cause instanceof AggregateError;
     if (unsent) this.#unreached?.add(node);
     else this.#unreached?.delete(node);

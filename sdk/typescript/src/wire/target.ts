@@ -28,7 +28,8 @@ export function targetOf(options: ClientOptions, env = process.env): Target {
   const addresses = typeof address === "string" ? address.split(/[\s,]+/).filter(Boolean) : address;
   if (addresses.length === 0) throw invalid("no address given: pass the host:port of at least one node");
   const urls = addresses.map((one) => {
-    const url = baseUrl(one, certificates !== "");
+    // With a token, no scheme means TLS. A node's rejection would come when the token has crossed the network.
+    const url = baseUrl(one, certificates !== "" || (token + workerToken !== "" && !isLoopback(one)));
     if (!url) throw invalid(`address "${one}" is not host:port or a URL such as https://jobs.example.org/fanfold`);
     if (certificates && url.startsWith("http:")) throw invalid(`address "${one}" does not use TLS, but certificates are set`);
     return url;
@@ -44,6 +45,11 @@ export function baseUrl(address: string, secure: boolean): string {
   if (!/^https?:/.test(text) || !URL.canParse(text) || (bare && !/:\d+(\/|$)/.test(address))) return "";
   const url = new URL(text);
   return url.username || url.password || url.search || url.hash ? "" : url.origin + url.pathname.replace(/\/+$/, "");
+}
+
+/** Names are not resolved, because DNS may give another answer when the client connects. */
+function isLoopback(address: string): boolean {
+  return /^(localhost|\[::1\]|127(\.\d+){3})$/.test(URL.parse(`http://${address}`)?.hostname ?? "");
 }
 
 interface Context {
