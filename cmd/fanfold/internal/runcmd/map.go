@@ -88,7 +88,7 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 					return exit.Usagef("invalid --need %.40q: %v", need, err)
 				}
 			}
-			config, err := a.ClientConfig()
+			config, err := configForCommands(a)
 			if err != nil {
 				return err
 			}

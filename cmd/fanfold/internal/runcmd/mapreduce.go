@@ -66,7 +66,7 @@ With --remote, the workers also write the files of --output if that is a bucket.
 			if err := parseMapReduceOptions(cmd, &c, separator, timeout, env); err != nil {
 				return exit.With(exit.Usage, "", err)
 			}
-			config, err := a.ClientConfig()
+			config, err := configForCommands(a)
 			if err != nil {
 				return err
 			}

@@ -137,18 +137,17 @@ func workerExecCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			config, err := a.ClientConfig()
+			config, err := configForCommands(a)
 			if err != nil {
 				return err
 			}
 			if cmd.Flags().Changed("token") { // a flag overrides the environment
 				config.WorkerToken = ""
 			}
-			// Commands inherit the environment, and act with the application's token only.
-			if err := os.Unsetenv(cli.WorkerTokenVariable); err != nil {
-				return err
-			}
 			p.Address, p.Certificates = a.Address, config.Certificates
+			if config.Token == "" && config.WorkerToken != "" { // without a token, commands would not select TLS
+				p.Address = strings.Join(apiclient.ForToken(config.Addresses), ",")
+			}
 			config.Namespace, config.Logger = namespace, logger
 			client, err := sdk.NewClient(config)
 			if err != nil {
@@ -213,4 +212,14 @@ func (t lastTask) Set(name string) error {
 	}
 	*t.name = name
 	return nil
+}
+
+// configForCommands returns the client configuration of a process that runs its user's commands.
+// They inherit the environment, and must act with the application's token only.
+func configForCommands(a *cli.App) (sdk.ClientConfig, error) {
+	config, err := a.ClientConfig()
+	if err != nil {
+		return config, err
+	}
+	return config, os.Unsetenv(cli.WorkerTokenVariable)
 }
