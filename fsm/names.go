@@ -240,6 +240,7 @@ const (
 	VersionManageJobs  = meta.VersionManageJobs
 	VersionAnswers     = meta.VersionAnswers
 	VersionBreakpoints = meta.VersionBreakpoints
+	VersionMetricsRole = meta.VersionMetricsRole
 	VersionBounds      = meta.VersionBounds
 	VersionAudit       = meta.VersionAudit
 	// VersionDiskPause is the version from which SetDiskPause may be proposed.
@@ -283,6 +284,7 @@ const (
 	RoleAdmin   = tokens.Admin
 	RoleBackup  = tokens.Backup
 	RoleJoin    = tokens.Join
+	RoleMetrics = tokens.Metrics
 
 	WhyNoFreeSlot = view.WhyNoFreeSlot
 	WhyRetry      = view.WhyRetry

@@ -21,6 +21,7 @@ const (
 	RoleOperate Role = "operate" // manage jobs, queues, limits, schedules and webhooks
 	RoleBackup  Role = "backup"  // take backups, and run tasks, such as scheduled backups
 	RoleJoin    Role = "join"    // join a node, which then receives all cluster data
+	RoleMetrics Role = "metrics" // read /metrics, and nothing else
 	RoleAdmin   Role = "admin"   // everything, including nodes and tokens
 )
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -51,7 +52,7 @@ func (s *Sender) Send(ctx context.Context, url string, secrets [][]byte, id stri
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
-		return Outcome{Error: err.Error()}
+		return failure(err)
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "Fanfold-Webhooks/1")
@@ -61,7 +62,7 @@ func (s *Sender) Send(ctx context.Context, url string, secrets [][]byte, id stri
 		if errors.Is(err, context.DeadlineExceeded) {
 			return Outcome{Error: "no answer within " + timeout.String()}
 		}
-		return Outcome{Error: err.Error()}
+		return failure(err)
 	}
 	defer res.Body.Close()
 	_, _ = io.CopyN(io.Discard, res.Body, maxDrainBytes)
@@ -76,6 +77,14 @@ func (s *Sender) Send(ctx context.Context, url string, secrets [][]byte, id stri
 	}
 	out.RetryAfter = retryAfter(res.Header.Get("Retry-After"), s.now())
 	return out
+}
+
+// failure leaves out the URL, whose path is often a credential. Every reader sees the error.
+func failure(err error) Outcome {
+	if request, ok := errors.AsType[*url.Error](err); ok {
+		err = request.Err
+	}
+	return Outcome{Error: err.Error()}
 }
 
 // retryAfter parses a Retry-After header, which holds seconds or a date.

@@ -63,3 +63,14 @@ func TestSender_Outcomes(t *testing.T) {
 		t.Errorf("a local address: %+v", out)
 	}
 }
+
+func TestSender_AnErrorOmitsTheURL(t *testing.T) {
+	s := NewSender(&Guard{}, time.Now)
+	defer s.Close()
+	for _, url := range []string{"http://127.0.0.1:1/credential", "http://127.0.0.1:x/credential"} {
+		out := s.Send(t.Context(), url, nil, "msg_1", nil, time.Second)
+		if out.Error == "" || strings.Contains(out.Error, "credential") {
+			t.Errorf("%s: got %q, want an error without the path", url, out.Error)
+		}
+	}
+}

@@ -91,7 +91,7 @@ func ruleOf(r *http.Request, pages string) authz.Rule {
 	case strings.HasPrefix(path, httpapi.Path):
 		return authz.Rule{Roles: authz.Read | authz.Work, Scope: authz.Unscoped}
 	case path == "/metrics":
-		return authz.Rule{Roles: authz.Read, Scope: authz.Cluster}
+		return authz.Rule{Roles: authz.Metrics, Scope: authz.Cluster}
 	case pages != "" && strings.HasPrefix(path, pages):
 		return authz.Rule{Roles: authz.Read, Scope: authz.Unscoped}
 	}

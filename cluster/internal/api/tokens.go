@@ -22,8 +22,12 @@ func (s *server) CreateToken(ctx context.Context, req *apiv1.CreateTokenRequest)
 			role, ok := fsm.ParseRole(q.GetRole())
 			if !ok {
 				return nil, convert.Invalid(
-					"a token's role must be read, submit, work, operate, backup, join or admin, not %.32q",
+					"a token's role must be read, submit, work, operate, backup, join, metrics or admin, not %.32q",
 					q.GetRole())
+			}
+			if role == fsm.RoleMetrics && s.host.Machine().Version() < fsm.VersionMetricsRole {
+				return nil, convert.Refuse(fsm.CodeConflict, "the metrics role requires a finished "+
+					"cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
 			}
 			if err := convert.CheckName("token", q.GetName()); err != nil {
 				return nil, err

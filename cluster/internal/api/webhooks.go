@@ -166,7 +166,12 @@ var _ = declare("ListWebhooks", policy{roles: authz.Read, scope: authz.Namespace
 func (s *server) ListWebhooks(
 	ctx context.Context, req *apiv1.ListWebhooksRequest,
 ) (*apiv1.ListWebhooksResponse, error) {
-	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListWebhooks, listWebhooks)
+	stale := isStale(req.GetConsistency())
+	res, err := serveRead(ctx, s, req, stale, apiv1connect.FanfoldClient.ListWebhooks, listWebhooks)
+	if err == nil {
+		hideEndpointURLs(authz.FromContext(ctx), res)
+	}
+	return res, err
 }
 
 func listWebhooks(v *fsm.View, q *apiv1.ListWebhooksRequest) (*apiv1.ListWebhooksResponse, error) {
@@ -197,7 +202,10 @@ var _ = declare("ListDeliveries", policy{roles: authz.Read, scope: authz.Namespa
 func (s *server) ListDeliveries(
 	ctx context.Context, req *apiv1.ListDeliveriesRequest,
 ) (*apiv1.ListDeliveriesResponse, error) {
-	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListDeliveries, listDeliveries)
+	stale := isStale(req.GetConsistency())
+	res, err := serveRead(ctx, s, req, stale, apiv1connect.FanfoldClient.ListDeliveries, listDeliveries)
+	hideDeliveryURLs(res)
+	return res, err
 }
 
 func listDeliveries(v *fsm.View, q *apiv1.ListDeliveriesRequest) (*apiv1.ListDeliveriesResponse, error) {

@@ -54,7 +54,7 @@ func (d *dashboard) tokens(ctx context.Context, _ url.Values, _ *pageState) (any
 	}
 	return &tokensView{
 		Tokens: first(res.GetTokens()),
-		Roles:  []string{"read", "submit", "work", "operate", "backup", "join", "admin"},
+		Roles:  []string{"read", "submit", "work", "operate", "backup", "join", "metrics", "admin"},
 		Closed: call.ResponseHeader().Get(secret.ClosedHeader) != "",
 	}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"regexp"
 
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
 	"github.com/fanfold/fanfold/fsm"
@@ -81,7 +82,7 @@ func (f *Facts) endpointProblem(e endpoint) *apiv1.Problem {
 		p.Title = "is failing"
 		p.Severe = e.Pending > 0 && f.lasts(max(e.oldestMS, e.deliveredMS), stalledAfter)
 		p.Evidence += fmt.Sprintf(" The latest attempt, %s ago: %s",
-			f.age(e.LastMS), cmp.Or(e.LastError, fmt.Sprint("status ", e.LastStatus)))
+			f.age(e.LastMS), cmp.Or(WithoutURLs(e.LastError), fmt.Sprint("status ", e.LastStatus)))
 	}
 	if e.Pending == 0 {
 		p.Advice = "Its deliveries were given up. Fix the receiver, and replay them."
@@ -91,3 +92,10 @@ func (f *Facts) endpointProblem(e endpoint) *apiv1.Problem {
 	}
 	return p
 }
+
+// urlInError captures the host of a URL that is quoted, and may be cut off. URLs have no spaces.
+var urlInError = regexp.MustCompile(`"https?://([^/?"\s]*)\S*?("?:\s|$)`)
+
+// WithoutURLs shortens the URL in a stored error to its host. Up to release 0.9, the errors of
+// deliveries quoted the whole URL, which may be an earlier one of the endpoint.
+func WithoutURLs(text string) string { return urlInError.ReplaceAllString(text, `"$1$2`) }

@@ -135,3 +135,15 @@ func TestSetToken_AnExpiredNameIsFree(t *testing.T) {
 	}
 	h.Replay(2)
 }
+
+func TestSetToken_TheMetricsRoleWaitsForItsVersionAndHasNoScope(t *testing.T) {
+	h := fsmtest.NewHarness(t)
+	h.Apply(kernel.FinishUpgrade(meta.VersionMetricsRole - 1))
+	h.Accepted(h.Apply(setToken("root", "s", tokens.Admin, 0)))
+	h.Refused(setToken("prometheus", "p", tokens.Metrics, 0), refusal.CodeInvalid)
+	h.Apply(kernel.FinishUpgrade(meta.VersionMetricsRole))
+	scoped := setToken("prometheus", "p", tokens.Metrics, 0)
+	scoped.GetSetToken().Queues = []string{"mail"}
+	h.Refused(scoped, refusal.CodeInvalid)
+	h.Accepted(h.Apply(setToken("prometheus", "p", tokens.Metrics, 0)))
+}

@@ -186,6 +186,8 @@ const (
 	VersionSetAside   = Version12 // a signal that does not decode is set aside, and its wait goes on
 	VersionLinksClose = Version12 // a link that sends a signal closes when its wait ends
 
+	VersionMetricsRole = Version12 // tokens.Metrics
+
 	VersionRenamedFields = Version12 // job.Step.OtherTypes and FailTask.renamed_field
 	VersionTestedFields  = Version12 // a result that lacks a field that a condition tests is an error
 

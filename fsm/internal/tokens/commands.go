@@ -23,6 +23,7 @@ const nodeKeyMax = 64 // bytes
 // permanent admin token).
 func SetToken(t *txn.Tx, c *fsmpb.SetToken) txn.Answer {
 	role := Role(c.Role)
+	isKnown := (role >= Read && role <= Join) || (role == Metrics && t.Since(meta.VersionMetricsRole))
 	switch {
 	case !t.Since(meta.VersionTokens):
 		return txn.Reject(refusal.CodeInvalid, "tokens need cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionTokens)
@@ -30,7 +31,7 @@ func SetToken(t *txn.Tx, c *fsmpb.SetToken) txn.Answer {
 		return txn.Reject(refusal.CodeInvalid, "a token name must be 1 to 255 bytes, without control characters")
 	case len(c.Nodes) > nodeKeyMax:
 		return txn.Reject(refusal.CodeInvalid, "the inter-node key can have at most %d bytes", nodeKeyMax)
-	case len(c.Sha256) != 32 || role < Read || role > Join:
+	case len(c.Sha256) != 32 || !isKnown:
 		return txn.Reject(refusal.CodeInvalid, "a token needs the SHA-256 hash of its secret and a known role")
 	case c.ExpiresMs < 0 || (c.ExpiresMs != 0 && c.ExpiresMs <= t.Wall):
 		return txn.Reject(refusal.CodeInvalid, "the token's expiry time is in the past: the time now is %d", t.Wall)

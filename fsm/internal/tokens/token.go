@@ -21,9 +21,10 @@ const (
 	Admin   Role = 5 // everything, including nodes, tokens and backups
 	Backup  Role = 6 // take backups, and run tasks, as a scheduled backup requires
 	Join    Role = 7 // join a node to the cluster, which gives that node all data
+	Metrics Role = 8 // read /metrics, and nothing else
 )
 
-var roleNames = [...]string{"", "read", "submit", "work", "operate", "admin", "backup", "join"}
+var roleNames = [...]string{"", "read", "submit", "work", "operate", "admin", "backup", "join", "metrics"}
 
 // String returns the name that users see.
 func (r Role) String() string {
@@ -35,7 +36,7 @@ func (r Role) String() string {
 
 // ParseRole is the inverse of Role.String.
 func ParseRole(name string) (Role, bool) {
-	for r := Read; r <= Join; r++ {
+	for r := Read; r <= Metrics; r++ {
 		if r.String() == name {
 			return r, true
 		}
@@ -121,6 +122,9 @@ func (b Bound) equal(c Bound) bool {
 
 // check rejects a scope that is malformed, or that a token with this role cannot have.
 func (b Bound) check(role Role) *refusal.Refusal {
+	if role == Metrics && !b.Whole() {
+		return refusal.New(refusal.CodeInvalid, "a metrics token cannot be scoped, because metrics cover the whole cluster")
+	}
 	if whose := map[Role]string{Admin: "an admin's", Join: "a joining node's"}[role]; whose != "" && !b.Whole() {
 		return refusal.New(refusal.CodeInvalid,
 			"%s token applies to the whole cluster and cannot be scoped: for namespaces or queues, use the role %s",

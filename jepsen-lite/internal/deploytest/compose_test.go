@@ -115,7 +115,7 @@ func (e *engine) up(name string) {
 	}
 }
 
-// restartExited applies the restart policy. The backup exits if it starts before the nodes have a leader.
+// restartExited applies the restart policy.
 func (e *engine) restartExited() {
 	e.mu.Lock()
 	defer e.mu.Unlock()

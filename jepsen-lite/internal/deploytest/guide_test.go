@@ -30,7 +30,7 @@ func newGuideSite(t *testing.T) *site {
 	s.sh(`ff token create root --role admin
 		ff token create app --role submit >app.token
 		ff token create worker --role work >worker.token
-		ff token create prometheus --role read >etc/prometheus.token`)
+		ff token create prometheus --role metrics >etc/prometheus.token`)
 	return s
 }
 

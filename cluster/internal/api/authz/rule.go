@@ -3,7 +3,7 @@ package authz
 import "github.com/fanfold/fanfold/fsm"
 
 // Roles is a set of roles. Sets combine with the | operator.
-type Roles uint8
+type Roles uint16
 
 // Each set holds the roles that include the named permission.
 const (
@@ -11,6 +11,7 @@ const (
 	Operate       = Admin | 1<<fsm.RoleOperate
 	Submit        = Operate | 1<<fsm.RoleSubmit
 	Read          = Submit | 1<<fsm.RoleRead
+	Metrics       = Read | 1<<fsm.RoleMetrics
 	Join          = Admin | 1<<fsm.RoleJoin
 	Backup        = Admin | 1<<fsm.RoleBackup
 	Work          = Backup | 1<<fsm.RoleWork

@@ -33,7 +33,7 @@ func tokenCreateCmd(a *cli.App) *cobra.Command {
 	var validity time.Duration
 	var namespaces, queues []string
 	cmd := &cobra.Command{
-		Use:   "create NAME --role read|submit|work|operate|backup|join|admin [--namespace A,B] [--queue A,B] [--expires-in 30d]",
+		Use:   "create NAME --role read|submit|work|operate|backup|join|metrics|admin [--namespace A,B] [--queue A,B] [--expires-in 30d]",
 		Short: "Create a token and print its secret once",
 		Example: cli.Examples(
 			"export FANFOLD_TOKEN=$(fanfold token create root --role admin)",
@@ -61,8 +61,6 @@ serve only them, its jobs go only to them, and it cannot change other queues.`,
 			}
 			if validity > 0 {
 				request.ExpiresMs = time.Now().Add(validity).UnixMilli()
-			} else if cmd.Flags().Changed("expires-in") {
-				a.Note("warning: --expires-in is 0, so the token never expires")
 			}
 			if _, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CreateToken, request); err != nil {
 				return err
@@ -71,11 +69,13 @@ serve only them, its jobs go only to them, and it cannot change other queues.`,
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&role, "role", "", "role: read, submit, work, operate, backup, join or admin (required)")
+	cmd.Flags().StringVar(&role, "role", "",
+		"role: read, submit, work, operate, backup, join, metrics or admin (required)")
 	cmd.Flags().StringSliceVar(&namespaces, "namespace", nil,
 		"comma-separated namespaces to scope the token to (default: all)")
 	cmd.Flags().StringSliceVar(&queues, "queue", nil, "comma-separated queues to scope the token to (default: all)")
-	userinput.DurationVar(cmd.Flags(), &validity, "expires-in", 0, "token validity period (default: until revoked)")
+	userinput.PositiveDurationVar(cmd.Flags(), &validity, "expires-in", 0, "omit the flag for a token that never expires",
+		"token validity period (default: until revoked)")
 	return cmd
 }
 
