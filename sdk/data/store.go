@@ -2,6 +2,7 @@ package data
 
 import (
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"io/fs"
 	"os"
@@ -70,9 +71,9 @@ type ConditionalStore = store.ConditionalStore
 var ErrChanged = store.ErrChanged
 
 // Address returns the address of the store for jobs planned on this machine: FANFOLD_DATA, or else
-// fanfold-data in the user's cache directory. The default works only if all workers are on one
-// machine. A shared directory must have the same path on every machine. The address is recorded in
-// the job, so only the planning worker's setting matters.
+// fanfold-data in the user's cache directory. The default is private, so it works only if all
+// workers run as one user on one machine. A shared directory must have the same path on every
+// machine. The address is recorded in the job, so only the planning worker's setting matters.
 func Address() (string, error) {
 	if address := os.Getenv(AddressVariable); address != "" {
 		if strings.Contains(address, "://") {
@@ -84,7 +85,21 @@ func Address() (string, error) {
 	if err != nil {
 		dir = os.TempDir()
 	}
-	return filepath.Join(dir, "fanfold-data"), nil
+	dir = filepath.Join(dir, "fanfold-data")
+	if err := makePrivate(dir); err != nil {
+		return "", fmt.Errorf("the default data store is not private: set %s to another directory: %w", AddressVariable, err)
+	}
+	return dir, nil
+}
+
+// makePrivate creates a directory for its owner only, or closes an existing one to others.
+func makePrivate(dir string) error {
+	_ = os.MkdirAll(dir, 0o700) // a worker that never writes needs none, and a write reports why it fails
+	info, err := os.Stat(dir)
+	if err != nil || info.Mode().Perm()&0o077 == 0 {
+		return nil
+	}
+	return os.Chmod(dir, 0o700)
 }
 
 // Register registers a store implementation for addresses that begin with scheme://. A store's

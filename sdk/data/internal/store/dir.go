@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,10 +27,10 @@ func (f dirStore) path(name string) string { return filepath.Join(string(f), fil
 func (f dirStore) Create(_ context.Context, name string) (Writer, error) {
 	path := f.path(name)
 	dir := filepath.Dir(path)
-	pattern := fmt.Sprintf("%s%.*s-*", mapreduce.TempPrefix, mapreduce.TempNameLen, filepath.Base(path))
-	file, err := createTemp(dir, pattern)
+	prefix := fmt.Sprintf("%s%.*s-", mapreduce.TempPrefix, mapreduce.TempNameLen, filepath.Base(path))
+	file, err := createTemp(dir, prefix)
 	if errors.Is(err, fs.ErrNotExist) { // RemoveFiles has deleted the directory while it was empty
-		file, err = createTemp(dir, pattern)
+		file, err = createTemp(dir, prefix)
 	}
 	if err != nil {
 		return nil, err
@@ -37,11 +38,21 @@ func (f dirStore) Create(_ context.Context, name string) (Writer, error) {
 	return &dirWriter{File: file, path: path}, nil
 }
 
-func createTemp(dir, pattern string) (*os.File, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+// createTemp leaves the permissions to the umask, because other workers may run as other users.
+// os.CreateTemp would make the file private.
+func createTemp(dir, prefix string) (file *os.File, err error) {
+	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return nil, err
 	}
-	return os.CreateTemp(dir, pattern)
+	const maxTries = 100
+	for range maxTries {
+		path := filepath.Join(dir, fmt.Sprint(prefix, rand.Uint32()))
+		file, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o666)
+		if !errors.Is(err, fs.ErrExist) {
+			break
+		}
+	}
+	return file, err
 }
 
 type dirWriter struct {
@@ -94,9 +105,8 @@ func (w *syncingWriter) Commit(durable bool) error {
 }
 
 func (w *dirWriter) Commit(durable bool) error {
-	// CreateTemp makes the file private, but other workers may run as other users.
-	err := w.Chmod(0o644)
-	if durable && err == nil {
+	var err error
+	if durable {
 		err = w.Sync()
 	}
 	if err = errors.Join(err, w.Close()); err == nil {
