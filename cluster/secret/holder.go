@@ -66,6 +66,9 @@ func open(h *Holder) (*Holder, error) {
 	if h.loadErr != nil {
 		return nil, h.loadErr
 	}
+	if err := h.file.CheckPrivate(h.path); err != nil {
+		return nil, err
+	}
 	h.reported = h.set
 	return h, nil
 }

@@ -115,6 +115,16 @@ func Read(path string) (*File, error) {
 	return &File{secrets: secrets, Exposed: exposed}, nil
 }
 
+// CheckPrivate rejects a file that every user may read. Call it when a process starts, but not when it
+// reloads the file: one changed mount must not stop all nodes.
+func (f *File) CheckPrivate(path string) error {
+	if !f.Exposed {
+		return nil
+	}
+	return fmt.Errorf("every user of this machine can read the cluster's secret %s: run `chmod 600` on it, "+
+		"or in Kubernetes mount it with `defaultMode: 0440`", path)
+}
+
 func parse(content string) (all []secret, err error) {
 	if len(content) > maxFileBytes {
 		return nil, fmt.Errorf("is not a secret file: it is larger than %d bytes", maxFileBytes)

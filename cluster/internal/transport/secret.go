@@ -20,9 +20,6 @@ func OpenSecret(path, nodeID string, advertised []string, logger *slog.Logger) (
 	if err != nil {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
-	if holder.File().Exposed {
-		logger.Warn("every user of this machine can read the cluster's secret: run `chmod 600` on it", "file", path)
-	}
 	s := &TLS{source: holder, holder: holder, logger: logger, open: map[*peerConn]bool{}}
 	s.logSecrets()
 	return s, nil
@@ -48,6 +45,10 @@ func (s *TLS) SecretFileState() string {
 func (s *TLS) logSecrets() {
 	if ids := s.Secrets(); ids != "" {
 		s.logger.Info("secret file loaded", "secrets", ids)
+		if s.holder.File().Exposed {
+			s.logger.Warn("every user of this machine can read the cluster's secret, so this node would not " +
+				"start again: run `chmod 600` on it")
+		}
 	}
 }
 

@@ -154,8 +154,5 @@ func (a *App) openSecret() (*secret.Holder, error) {
 	if err != nil {
 		return nil, exit.With(exit.Usage, hint, err)
 	}
-	if holder.File().Exposed {
-		a.Note("warning: every user of this machine can read the cluster's secret: run `chmod 600 %s`", path)
-	}
 	return holder, nil
 }
