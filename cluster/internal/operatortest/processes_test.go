@@ -149,6 +149,9 @@ func (s *processSite) Bandwidth() int { return linkBandwidth }
 func (s *processSite) backupFile() string { return filepath.Join(s.dir, "full.backup") }
 
 func (s *processSite) Backup(ctx context.Context, address, certificates, token string) error {
+	if err := os.RemoveAll(s.backupFile()); err != nil { // a restored cluster does not replace the old one's backup
+		return err
+	}
 	return execute(exec.CommandContext(ctx, *fanfold, "backup", s.backupFile(),
 		"--address", address, "--tls", certificates, "--token", token))
 }

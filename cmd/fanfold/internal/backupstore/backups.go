@@ -55,13 +55,22 @@ func (repo *Repository) Take(ctx context.Context, from Source, name string) (wri
 // maxNameProbes limits the search for an unused name.
 const maxNameProbes = 100
 
-// WriteBackup writes a full backup with the state that fill writes. A given name replaces any file.
-// An empty name selects a dated one and replaces nothing: cron starts the backups of two clusters
-// in the same millisecond sooner or later.
+// WriteBackup writes a full backup with the state that fill writes. A given name replaces only what
+// checkReplace allows. An empty name selects a dated one and replaces nothing: cron starts the backups
+// of two clusters in the same millisecond sooner or later.
 func (repo *Repository) WriteBackup(
 	ctx context.Context, name string, h backup.Header, fill func(io.Writer) error,
 ) (written Backup, err error) {
-	commit := replace
+	next := h
+	if name != "" && h.Cluster == "" { // the header of a disk's backup does not identify it
+		fill = identifying(fill, &next)
+	}
+	commit := func(f data.Writer) error {
+		if err := repo.checkReplace(ctx, name, next); err != nil {
+			return err
+		}
+		return replace(f)
+	}
 	if name == "" {
 		at := time.Now()
 		for i := 0; i < maxNameProbes && exists(ctx, repo.store, datedName(at)); i++ {
@@ -99,16 +108,4 @@ func exists(ctx context.Context, store data.Store, name string) bool {
 	}
 	_ = f.Close() // nothing was read
 	return true
-}
-
-// IsOtherFile reports whether name exists, has content, and is known not to be a backup.
-func (repo *Repository) IsOtherFile(ctx context.Context, name string) bool {
-	err := repo.read(ctx, name, func(f io.Reader) error {
-		start := make([]byte, len(backup.State))
-		if n, _ := io.ReadFull(f, start); n > 0 && backup.Kind(start) != backup.State {
-			return backup.ErrDamaged
-		}
-		return nil
-	})
-	return errors.Is(err, backup.ErrDamaged)
 }

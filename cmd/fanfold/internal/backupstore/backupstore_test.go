@@ -134,7 +134,7 @@ func (w *world) Changes(
 	defer w.mu.Unlock()
 	switch {
 	case w.down:
-		return backup.Header{}, nil, errors.New("no leader")
+		return backup.Header{}, nil, exit.With(exit.Unavailable, "", errors.New("no leader"))
 	case cluster != w.machine.ClusterID():
 		return w.now(), nil, nil
 	case after < w.cut:

@@ -92,8 +92,11 @@ func TestTake_CountsOnlyWhatTheBucketHas(t *testing.T) {
 	inWorld(t, func(w *world) {
 		bucket, _ := w.inBucket()
 		bucket.err, bucket.after = fs.ErrPermission, -1
-		_, err := w.repo.Take(w.t.Context(), w, "write-only")
+		_, err := w.repo.Take(w.t.Context(), w, "")
 		w.must(err)
+		w.must(os.WriteFile(w.repo.Path("unreadable"), []byte("x"), 0o600))
+		_, err = w.repo.Take(w.t.Context(), w, "unreadable")
+		w.wantConflict(err, "a file that cannot be read")
 		bucket.err, bucket.lossy = nil, true
 		if _, err := w.repo.Take(w.t.Context(), w, ""); !errors.Is(err, errStore) {
 			w.t.Errorf("a dropped backup: %v", err)

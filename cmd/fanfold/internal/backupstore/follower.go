@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/backup"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 const (
@@ -92,7 +94,7 @@ func (f *Follower) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		if code, _ := exit.Of(err); code == exit.Denied || code == exit.Conflict || (err != nil && f.cluster == "") {
+		if err != nil && f.isFatal(err) {
 			return err
 		}
 		failures.report(cmp.Or(errVolume, err))
@@ -125,6 +127,21 @@ func (f *Follower) Run(ctx context.Context) error {
 			}
 		}
 	}
+}
+
+// isFatal reports whether an error of fetch needs an operator. Nodes that are down or have no leader
+// do not: the backup is often started together with them.
+func (f *Follower) isFatal(err error) bool {
+	code, _ := exit.Of(err)
+	switch {
+	case code == exit.Denied || code == exit.Conflict:
+		return true
+	case !f.seen && errors.Is(err, wire.ErrNoTLS):
+		return true
+	case f.cluster != "":
+		return false
+	}
+	return !transient(err) || apiclient.IsUntrusted(err)
 }
 
 // start loads the position in the repository, retrying while the bucket is temporarily unavailable.

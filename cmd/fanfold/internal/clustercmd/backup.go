@@ -40,7 +40,8 @@ func backupCmd(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup FILE|DIR",
 		Short: "Back up a running cluster to a file, a directory or S3",
-		Long: `Writes a consistent snapshot of the cluster's state. The file appears atomically. In a
+		Long: `Writes a consistent snapshot of the cluster's state. The file appears atomically, and replaces
+only an earlier backup of the same cluster; otherwise the command fails with exit code 6. In a
 directory, backups are named by time, and --keep deletes the oldest. --secret-file encrypts the
 backup with the cluster's secret. --key-file encrypts it with that file's contents instead: a
 passphrase or random bytes.
@@ -136,12 +137,12 @@ func takeBackup(ctx context.Context, a *cli.App, to *backupstore.Repository, nam
 			return err
 		}
 	}
+	if err := checkBackupTarget(to, name); err != nil {
+		return err
+	}
 	var from string
 	var written backupstore.Backup
 	if f.disk != "" {
-		if err := checkBackupTarget(ctx, to, name, f.keyFile, ""); err != nil {
-			return err
-		}
 		written, from, err = backupOfDisk(ctx, a, to, name, f)
 		if err == nil {
 			err = to.CopyFiles(ctx)
@@ -153,9 +154,6 @@ func takeBackup(ctx context.Context, a *cli.App, to *backupstore.Repository, nam
 		}
 		if f.follow {
 			return followCluster(ctx, a, to, nodes, f)
-		}
-		if err := checkBackupTarget(ctx, to, name, f.keyFile, a.Target.TLS); err != nil {
-			return err
 		}
 		written, err = to.Take(ctx, nodes, name)
 		from = "from node " + written.Node
@@ -243,6 +241,9 @@ func backupKey(keyFile, secretFile string) (*backup.Key, error) {
 		return backup.NewKey(content), err
 	}
 	file, err := secret.Read(secretFile)
+	if err == nil {
+		err = file.CheckPrivate(secretFile)
+	}
 	if err != nil {
 		return nil, exit.With(exit.Usage, "", err)
 	}
