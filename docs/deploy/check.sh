@@ -5,7 +5,6 @@
 #   docs/deploy/check.sh [CHECK...]        all of them by default
 #
 #   unit        needs Debian's systemd
-#   alerts      needs promtool
 #   package     needs dpkg, and the history of the repository
 #   guide       needs nginx, haproxy, prometheus and openssl
 #   compose     needs conda-forge's docker-compose
@@ -64,28 +63,6 @@ check_unit() {
 	silent systemd-analyze verify --root="$work/root" fanfold{,-backup}.service
 }
 
-# The optional part of FanfoldBackupBehind, enabled as alerts.md says. Only "never" lacks a backup: "new"
-# has just been created, "gap" has restarted, and "down" has another alert.
-check_alerts() {
-	sed -E 's/^( +)#(or|unless) /\1\2 /' docs/deploy/fanfold-alerts.yml >"$work/enabled.yml"
-	cat >"$work/alerts_test.yml" <<-'END'
-		rule_files: [enabled.yml]
-		tests:
-		  - input_series:
-		      - {series: 'fanfold_node_info{job="never"}', values: 1x60}
-		      - {series: 'fanfold_node_info{job="new"}', values: _x40 1x20}
-		      - {series: 'fanfold_node_info{job="down"}', values: 1x40}
-		      - {series: 'fanfold_node_info{job="gap"}', values: 1x60}
-		      - {series: 'fanfold_restorable_until_timestamp_seconds{job="gap"}', values: 0+60x45 stale}
-		    interval: 1m
-		    promql_expr_test:
-		      - expr: count by (job) (ALERTS{alertname="FanfoldBackupBehind", alertstate="firing"})
-		        eval_time: 1h
-		        exp_samples: [{labels: '{job="never"}', value: 1}]
-	END
-	promtool test rules "$work/alerts_test.yml"
-}
-
 # build_package VERSION SCRIPT runs only the packaging of a release.sh, which would take minutes to compile.
 build_package() {
 	mkdir "$work/$1"
@@ -120,6 +97,10 @@ check_package() {
 	done
 	"${dpkg[@]}" -i "$new"
 	grep -x '#HOSTS=a,b,c' "$settings"
+	[ "$(stat -c %a "$root/etc/fanfold-backup.env")" = 600 ]
+	chmod 644 "$root/etc/fanfold-backup.env"
+	"${dpkg[@]}" -i "$new"
+	[ "$(stat -c %a "$root/etc/fanfold-backup.env")" = 600 ]
 	"${dpkg[@]}" --purge fanfold
 	[ ! -e "$settings" ]
 }
@@ -199,7 +180,7 @@ check_image() {
 	stop
 }
 
-checks=(unit alerts package guide compose kubernetes image)
+checks=(unit package guide compose kubernetes image)
 [ $# -gt 0 ] || set -- "${checks[@]}"
 for what; do
 	declare -F "check_$what" >/dev/null || { echo "$what: say one of ${checks[*]}" >&2 && exit 2; }

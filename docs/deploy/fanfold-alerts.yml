@@ -178,19 +178,25 @@ groups:
           summary: 'All webhook deliveries from {{ $labels.job }} are failing.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldwebhooksfail
       - alert: FanfoldBackupBehind
-        # If every cluster has a continuous backup, uncomment the last two lines of the expression.
-        # They cover a backup that has never reported, and allow 30 minutes for its first full backup.
         expr: |
           min by (job)
             (timestamp(fanfold_restorable_until_timestamp_seconds) - fanfold_restorable_until_timestamp_seconds) > 60
           or max by (job) (fanfold_node_applied_index offset 1m) > (max by (job) (max_over_time(fanfold_node_backed_up_index[1d])) > 0 or 0 * (max by (job) (max_over_time(fanfold_node_backup_following[1d])) > 0))
-          #or (max by (job) (fanfold_node_info) and max by (job) (fanfold_node_info offset 30m))
-          #unless max by (job) (max_over_time(fanfold_restorable_until_timestamp_seconds[30m]))
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: 'The continuous backup of {{ $labels.job }} has fallen behind, or is not running.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldbackupbehind
+      - alert: FanfoldBackupMissing
+        # A new cluster has 30 minutes for its first full backup. Every running node has the first metric.
+        expr: |
+          (max by (job) (fanfold_node_backup_following) and max by (job) (fanfold_node_backup_following offset 30m))
+          unless max by (job) (max_over_time(fanfold_restorable_until_timestamp_seconds[30m]))
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'No continuous backup protects {{ $labels.job }}.'
+          runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldbackupmissing
       - alert: FanfoldCertificateExpires
         expr: min by (job) (fanfold_node_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
         labels: {severity: warning}

@@ -284,6 +284,19 @@ tests:
         eval_time: 1h
         exp_samples:
           - {labels: '{alertname="FanfoldBackupBehind"}', value: 1}
+  - name: one cluster never had a backup; the others are new, down, or have just restarted
+    interval: 1m
+    input_series:
+      - {series: 'fanfold_node_backup_following{job="never"}', values: 0x60}
+      - {series: 'fanfold_node_backup_following{job="new"}', values: _x40 0x20}
+      - {series: 'fanfold_node_backup_following{job="down"}', values: 0x40}
+      - {series: 'fanfold_node_backup_following{job="gap"}', values: 1x45 0x14}
+      - {series: 'fanfold_restorable_until_timestamp_seconds{job="gap"}', values: 0+60x45 stale}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="FanfoldBackupMissing", alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{job="never"}', value: 1}
   - name: a backup starts after ten minutes and never stores anything
     interval: 1m
     input_series:

@@ -69,10 +69,18 @@ package() { # ARCHITECTURE BINARY
 		if [ "$1" = configure ] && [ ! -e "$DPKG_ROOT/etc/fanfold.env" ] && [ ! -L "$DPKG_ROOT/etc/fanfold.env" ]; then
 		  install -m 644 "$DPKG_ROOT/usr/share/fanfold/fanfold.env" "$DPKG_ROOT/etc/fanfold.env"
 		fi
+		# The bucket's keys go in this file. systemd reads it as root.
+		backup="$DPKG_ROOT/etc/fanfold-backup.env"
+		if [ "$1" = configure ] && [ -e "$backup" ]; then
+		  chmod o-rwx,g-rwx "$backup" || echo "fanfold: make $backup readable only by root" >&2
+		elif [ "$1" = configure ] && [ ! -L "$backup" ]; then
+		  install -m 600 /dev/null "$backup"
+		fi
 	END
 	install -D -m 755 /dev/stdin "$root/DEBIAN/postrm" <<-'END'
 		#!/bin/sh -e
 		[ "$1" != purge ] || rm -f "$DPKG_ROOT/etc/fanfold.env"
+		[ "$1" != purge ] || [ -s "$DPKG_ROOT/etc/fanfold-backup.env" ] || rm -f "$DPKG_ROOT/etc/fanfold-backup.env"
 	END
 	install -D -m 644 /dev/stdin "$root/DEBIAN/control" <<-END
 		Package: fanfold
