@@ -58,7 +58,8 @@ func TestListWebhooks_ReadersSeeOnlyTheHost(t *testing.T) {
 	w.tokens("operate", fsm.RoleOperate, []string{"default"}, nil)
 	set := func(url string) error {
 		_, err := clientAs(w.leader.url, "root").SetWebhook(t.Context(), &apiv1.SetWebhookRequest{
-			Name: &apiv1.WebhookName{Endpoint: "chat"}, Endpoint: &apiv1.WebhookEndpoint{Url: url},
+			Name:     &apiv1.WebhookName{Kind: &apiv1.WebhookName_Endpoint{Endpoint: "chat"}},
+			Endpoint: &apiv1.WebhookEndpoint{Url: url},
 		})
 		return err
 	}

@@ -419,7 +419,7 @@ func TestPermits_WhatElseANodeAnswers(t *testing.T) {
 		method, path string
 		want         authz.Rule
 	}{
-		{"GET", "/metrics", authz.Rule{Roles: authz.Read, Scope: authz.Cluster}},
+		{"GET", "/metrics", authz.Rule{Roles: authz.Metrics, Scope: authz.Cluster}},
 		{"GET", "/backup", authz.Rule{Roles: authz.Backup, Scope: authz.Cluster}},
 		{"GET", "/backup/changes", authz.Rule{Roles: authz.Backup, Scope: authz.Cluster}},
 		{"GET", "/ui/jobs", authz.Rule{Roles: authz.Read, Scope: authz.Unscoped}},

@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/url"
+	"strings"
 
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
 	"github.com/fanfold/fanfold/cluster/internal/problems"
@@ -31,6 +32,9 @@ func hideDeliveryURLs(res *apiv1.ListDeliveriesResponse) {
 }
 
 func hostOfURL(text string) string {
+	if !strings.Contains(text, "://") { // the leader has shortened it already
+		return text
+	}
 	u, err := url.Parse(text)
 	if err != nil {
 		return ""
