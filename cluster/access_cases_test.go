@@ -77,7 +77,7 @@ func TestAccess_ANodeThatMissedAllTokensOpensWithTheCluster(t *testing.T) {
 		w.settle(leader, follower)
 		w.lag(follower) // it keeps the token, which must not count against the leader's word
 		w.release(node)
-		w.revokeToken(leader, "root")
+		w.revokeLastToken(leader, "root")
 		time.Sleep(noticeTime)
 		w.want(allowed, node, stranger, ownMetrics)
 		w.want(allowed, node, stranger, submitJob)
@@ -92,7 +92,7 @@ func TestAccess_ANodeThatReplaysTheLastRevocationStaysClosed(t *testing.T) {
 		w.createToken(leader, "root", "admin", "")
 		w.settle(leader, node)
 		w.lag(node)
-		w.revokeToken(leader, "root")
+		w.revokeLastToken(leader, "root")
 		revoked, _ := w.nodes[leader].Machine().Applied()
 		w.createToken(leader, "root", "admin", "")
 		w.lagAfter(node, revoked)
@@ -111,7 +111,7 @@ func TestAccess_FollowersOpenAtOnceWithTheLastRevocation(t *testing.T) {
 		leader, follower, _ := w.three()
 		w.createToken(leader, "root", "admin", "")
 		w.settle(leader, follower)
-		w.revokeToken(leader, "root")
+		w.revokeLastToken(leader, "root")
 		revoked, _ := w.nodes[leader].Machine().Applied()
 		w.caughtUp(revoked, follower)
 		w.want(allowed, follower, stranger, submitJob)
@@ -303,7 +303,7 @@ func TestAccess_RecoveryWorksAndWhatOpensTheClusterIsLogged(t *testing.T) {
 		w.want(denied, leader, stranger, listTokens)
 
 		w.revokeToken(leader, "lost")
-		w.revokeToken(leader, "root")
+		w.revokeLastToken(leader, "root")
 		w.settle(leader, node)
 		if !log.has("AUTHENTICATION IS OFF") {
 			t.Errorf("the log has:\n%s", &log.text)

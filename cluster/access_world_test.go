@@ -306,3 +306,11 @@ func (w *accessWorld) revokeToken(node, name string) {
 	w.t.Helper()
 	w.admin(node, "DeleteToken", fmt.Sprintf(`{"name":%q}`, name))
 }
+
+// revokeLastToken does what only a leader of release 0.9 allows.
+func (w *accessWorld) revokeLastToken(leader, name string) {
+	w.t.Helper()
+	eng, _ := w.nodes[leader].Leading()
+	_, err := eng.DeleteToken(w.ctx, name)
+	mustSucceed(w.t, err)
+}

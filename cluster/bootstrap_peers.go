@@ -50,8 +50,7 @@ func (n *Node) checkListedCluster(
 	isSeconded := slices.ContainsFunc(reached, func(other *apiv1.ClusterStatusResponse) bool {
 		return other.ClusterId == theirs.ClusterId && other.NodeId != theirs.NodeId
 	})
-	isOnlySeed := len(n.seedAddresses()) == 1
-	if len(n.cfg.Join) > 0 || isListed || isSeconded || isOnlySeed {
+	if len(n.cfg.Join) > 0 || isListed || isSeconded {
 		return nil
 	}
 	var members, listed []string

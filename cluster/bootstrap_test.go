@@ -293,7 +293,7 @@ func TestBootstrap_ByAMajorityWarnsAboutTheAbsent(t *testing.T) {
 		w.leader("n1", "n2")
 		w.stop("n1")
 		w.stop("n2")
-		if text := log.String(); !strings.Contains(text, "--wait-for-peers prevents this") || !strings.Contains(text, "absent=[n3]") {
+		if text := log.String(); !strings.Contains(text, "it would have waited") || !strings.Contains(text, "absent=[n3]") {
 			t.Errorf("no warning in:\n%s", text)
 		}
 	})
@@ -361,7 +361,8 @@ func TestBootstrap_JoinsAClusterThatTwoOtherNamesLeadTo(t *testing.T) {
 	})
 }
 
-func TestBootstrap_RejoinsThroughAReplacedPeer(t *testing.T) {
+// With two entries, one wrong name would otherwise decide which cluster a node joins.
+func TestBootstrap_RejoinsThroughAReplacedPeerOnlyIfItIsListed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "x", "c", "d")
 		for _, id := range []string{"x", "c", "d"} {
@@ -373,6 +374,10 @@ func TestBootstrap_RejoinsThroughAReplacedPeer(t *testing.T) {
 		delete(w.nodes, "x")
 		w.peers = []Peer{w.peer("x"), w.peer("old")}
 		w.start("x", w.misdirect("old:2", "c:2"))
+		w.staysEmpty("x")
+		w.stop("x")
+		w.peers = []Peer{w.peer("x"), w.peer("c")}
+		w.start("x")
 		w.caughtUp(index, "x")
 	})
 }

@@ -29,8 +29,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// Default addresses of a node. They are on loopback, because a node without certificates accepts
-// any caller.
+// Default addresses of a node. They are on loopback, because other addresses need a secret,
+// certificates or Config.Insecure.
 const (
 	DefaultAPIAddress  = "127.0.0.1:7400"
 	DefaultRaftAddress = "127.0.0.1:7401"
@@ -63,9 +63,9 @@ type Config struct {
 	// A member of a cluster uses the list only to find nodes whose addresses have changed, and as
 	// the default of its advertised addresses.
 	Peers []Peer
-	// WaitForPeers bootstraps a cluster only when all Peers respond and have no data. By default a
-	// majority is enough, so nodes that lost their disks can start an empty cluster while the node
-	// that has the data is down.
+	// WaitForPeers bootstraps a cluster only when all Peers respond and have no data. `fanfold server`
+	// sets it. Otherwise a majority is enough, so nodes that lost their disks can start an empty
+	// cluster while the node that has the data is down.
 	WaitForPeers bool
 	// Join lists API addresses of an existing cluster's nodes, through which this node asks to
 	// join.
@@ -79,8 +79,12 @@ type Config struct {
 	// and to other nodes. The certificate names the node with the URI fanfold://node/ID. The files
 	// are reloaded when they change. Default: no TLS.
 	Certificates string
-	// AnyClient accepts clients without a certificate. Other nodes always need one.
+	// AnyClient accepts clients without a certificate, if they have a token. Other nodes always need
+	// a certificate.
 	AnyClient bool
+	// Insecure lets a node without SecretFile and Certificates listen beyond loopback. It still
+	// enforces the cluster's tokens, if there are any.
+	Insecure bool
 	// Token authorizes this node to join a cluster that requires tokens. Members do not need it.
 	Token string
 	// People configures the sign-in of users to the dashboard (single sign-on); nil disables it.
@@ -99,11 +103,12 @@ type Config struct {
 	// lost.
 	IgnoreTokens bool
 	// OwnerSecret is a random secret with which the application that embeds this node calls it. This
-	// node accepts it in place of an admin token, and no other does. Default: none.
+	// node accepts it in place of an admin token, and no other does. Beyond loopback, such a node's
+	// port always requires a token, unless Insecure is set. Default: none.
 	OwnerSecret string
-	// BrowserHosts, if not empty, protects a loopback address from DNS rebinding. A browser that
-	// connects to it directly must use an IP address, localhost, the machine's or the advertised
-	// name, or one of these names.
+	// BrowserHosts protects a loopback address from DNS rebinding. A browser that connects to it
+	// directly must use an IP address, localhost, the machine's or the advertised name, or one of
+	// these names. If it is empty, the rule holds only while the node requires no credentials.
 	BrowserHosts []string
 	// Ballast keeps a file of up to 256 MiB in DataDir, which the node deletes when the disk is full,
 	// so that it can still start and delete jobs. It requires the operating system's file system.
@@ -296,6 +301,9 @@ func (c *Config) problems() (all []error) {
 	if c.hasSecret() && c.IgnoreTokens {
 		problem("--secret-file excludes --ignore-tokens: create a token with " +
 			"`fanfold token create NAME --role admin --secret-file FILE`")
+	}
+	if c.Insecure && (c.hasSecret() || c.Certificates != "") {
+		problem("--insecure excludes --secret-file and --tls: remove it, or FANFOLD_CONFIG_INSECURE")
 	}
 	if c.AnyClient && c.Certificates == "" && !c.hasSecret() {
 		problem("accepting any client requires TLS: a node without certificates never asks for one")

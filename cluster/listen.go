@@ -57,7 +57,6 @@ func (n *Node) openListeners() (err error) {
 		return fmt.Errorf("cluster: Raft: %w", err)
 	}
 	n.self = ServerAddress(c.RaftAdvertise, c.APIAdvertise)
-	n.warnIfOpen()
 	return nil
 }
 
@@ -82,25 +81,6 @@ func noteListened(id *datadir.Identity, c *Config) {
 	}
 	if ok && p.APIAddress == c.APIAddress {
 		id.ListenedAPI = p.APIAddress
-	}
-}
-
-// warnIfOpen logs a warning if the node listens beyond loopback without requiring client
-// certificates.
-func (n *Node) warnIfOpen() {
-	var open []string
-	for _, address := range []net.Addr{n.api.Addr(), n.raftListener.Addr()} {
-		if tcp, ok := address.(*net.TCPAddr); ok && !tcp.IP.IsLoopback() {
-			open = append(open, address.String())
-		}
-	}
-	switch {
-	case len(open) > 0 && n.secure == nil:
-		n.logger.Warn("OPEN TO THE NETWORK: anyone who can reach these addresses can read and change everything, and "+
-			"traffic is not encrypted; run the nodes with --secret-file or --tls (docs/security.md)", "addresses", open)
-	case len(open) > 0 && n.cfg.AnyClient:
-		n.logger.Warn("OPEN TO THE NETWORK: clients need no certificate, so anyone who can reach this address can "+
-			"read and change everything", "address", n.api.Addr().String())
 	}
 }
 

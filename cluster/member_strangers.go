@@ -113,6 +113,6 @@ func (n *Node) warnOfStranger(r peerReport) {
 	if n.ClusterID() != "" && n.strangers.mayWarn() {
 		n.logger.Warn("a node of another cluster responds at the address of a member, or one in --join or --peers; "+
 			"if each machine was restored separately, restore once and copy the directories; "+
-			"see \"Two clusters\" in docs/backup.md", "address", r.address, "id", r.NodeId, "cluster", r.ClusterId)
+			"see docs/troubleshooting.md#two-clusters", "address", r.address, "id", r.NodeId, "cluster", r.ClusterId)
 	}
 }

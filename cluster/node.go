@@ -176,15 +176,23 @@ func (n *Node) open() error {
 	if err := n.openListeners(); err != nil {
 		return err
 	}
+	if err := n.checkExposure(); err != nil {
+		return err
+	}
 	if err := n.openLogs(); err != nil {
 		return err
 	}
 	if err := n.openState(); err != nil {
 		return err
 	}
+	if err := n.checkClientsHaveTokens(); err != nil {
+		return err
+	}
 	err = n.changeIdentity(func(id *datadir.Identity) {
 		id.Node = n.cfg.NodeID
-		id.Secret = n.cfg.hasSecret()
+		if id.Cluster == "" { // for a member, see adoptProtection
+			n.cfg.noteProtection(id)
+		}
 		noteListened(id, &given)
 	})
 	if err != nil {
@@ -236,6 +244,8 @@ func (n *Node) apiConfig() api.Config {
 		Memory:       n.memory,
 
 		OwnerSecret:     n.cfg.OwnerSecret,
+		PortNeedsToken:  n.cfg.AnyClient || n.guardsPort(),
+		Exposed:         isExposed(n.api) || isExposed(n.raftListener),
 		TokensNoted:     n.tokens.set.Load,
 		UntilFirstToken: n.tokens.untilFirst,
 	}
@@ -331,6 +341,7 @@ func (n *Node) Run(ctx context.Context) error {
 	back.Go(func() error { return n.pollPeerStatuses(background) })
 	back.Go(func() error { return n.handover.Run(background) })
 	back.Go(func() error { return n.watchTokens(background) })
+	back.Go(func() error { return n.adoptProtection(background) })
 	back.Go(func() error { return n.flushPeriodically(background) })
 	back.Go(func() error { return n.disk.Run(background) })
 	back.Go(func() error { return n.indexRareKeys(background) })

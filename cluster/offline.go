@@ -75,7 +75,7 @@ type Restore struct {
 	// Peers lists all members, instead of NodeID and the addresses. Each gets a subdirectory of
 	// DataDir named after its ID.
 	Peers []Peer
-	// HasSecret makes directories that start only with Config.SecretFile; others start only without.
+	// HasSecret makes directories that start only with Config.SecretFile.
 	HasSecret bool
 	// Advance may apply entries that follow the snapshot, and returns the point in time that the
 	// state then represents. By default nothing is applied, and the time is unknown.

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"fmt"
 	"net"
 
 	"github.com/fanfold/fanfold/cluster/internal/exit"
@@ -14,8 +13,8 @@ func (c *Config) hasSecret() bool { return c.SecretFile != "" }
 
 // openTLS reads or issues the node's certificates. It leaves n.secure nil for a node without TLS.
 func (n *Node) openTLS() (err error) {
-	if err := n.checkSecretFitsData(); err != nil {
-		return exit.Mark(err, ErrConfig)
+	if err := n.checkProtectionKept(); err != nil {
+		return err
 	}
 	if !n.cfg.hasSecret() {
 		n.secure, err = transport.OpenTLS(n.cfg.Certificates, n.cfg.NodeID, n.logger)
@@ -37,20 +36,4 @@ func (c *Config) advertisedHosts() (hosts []string) {
 		}
 	}
 	return hosts
-}
-
-// checkSecretFitsData keeps a member from losing or gaining the secret. A lost setting would open its
-// data to everyone. A new one would cut it off from its peers, or make a trial's data and tokens
-// those of the production cluster.
-func (n *Node) checkSecretFitsData() error {
-	switch {
-	case n.identity.Cluster == "" || n.identity.Secret == n.cfg.hasSecret():
-		return nil
-	case n.identity.Secret:
-		return fmt.Errorf("cluster: the data directory %s belongs to a cluster with a secret: "+
-			"start the node with --secret-file", n.cfg.DataDir)
-	}
-	return fmt.Errorf("cluster: the data directory %s belongs to a cluster without a secret: start the node "+
-		"as before, or with an empty directory; to keep the jobs, back the cluster up and run `fanfold restore` "+
-		"with --secret-file (docs/security.md#the-cluster-secret)", n.cfg.DataDir)
 }

@@ -73,7 +73,7 @@ func (c *Client) Tokens(ctx context.Context) (all []*TokenStatus, err error) {
 }
 
 // RevokeToken revokes a token, taking effect within seconds. It returns [ErrNotFound] if there is
-// no such token. Revoking the last token turns off authentication for every caller.
+// no such token. Unless the nodes have a secret, it returns [ErrConflict] for the last token.
 func (c *Client) RevokeToken(ctx context.Context, name string) error {
 	return c.mutate(ctx, "revoke token "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.DeleteToken(ctx, &apiv1.DeleteTokenRequest{Name: name})

@@ -34,6 +34,10 @@ const (
 // [File.String]. Revoking the last token does not open such a node.
 const ClosedHeader = "Fanfold-Closed"
 
+// ExposedHeader is set in the full status of a node that listens beyond loopback, whatever address it
+// advertises.
+const ExposedHeader = "Fanfold-Exposed"
+
 // FileHeader is set in a node's full status, to the value of [Holder.FileState] unless that is "".
 const FileHeader = "Fanfold-Secret-File"
 

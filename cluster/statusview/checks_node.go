@@ -23,12 +23,12 @@ func secondCluster(s *apiv1.ClusterStatusResponse) []Check {
 		c.Title = "Node " + s.GetNodeId() + " has started a second cluster"
 		c.Says = "it has started a cluster of its own, but cluster " + g.GetClaimedBy() + " calls it as a member"
 		c.Next = "if it has lost its disk, stop it, move its data directory aside, and start it with --join; " +
-			"see \"Two clusters\" in docs/backup.md"
+			"see docs/troubleshooting.md#two-clusters"
 	case g.GetBootstrapsAlone() && len(s.GetNodes()) > 1:
 		c.Result = Warn
 		c.Title = "Node " + s.GetNodeId() + " would not rejoin after losing its disk"
 		c.Says = "it has no other node in --peers or --join, so with an empty directory it starts a second cluster"
-		c.Next = "restart it with all members in --peers, and with --wait-for-peers"
+		c.Next = "restart it with all members in --peers"
 	default:
 		return nil
 	}

@@ -120,6 +120,7 @@ func nodeCommand() *cobra.Command {
 	f.StringVar(&c.DataDir, "data", "", "data directory")
 	f.StringVar(&c.APIAddress, "api", "", "API listen address")
 	f.StringVar(&c.RaftAddress, "raft", "", "Raft listen address")
+	f.BoolVar(&c.Insecure, "insecure", false, "listen beyond loopback without TLS")
 	f.StringSliceVar(&peers, "peers", nil, "the nodes, as id=raft/api")
 	f.StringSliceVar(&c.Join, "join", nil, "API addresses of a cluster to join")
 	f.StringSliceVar(&c.NonVoters, "non-voters", nil, "IDs of nodes that this one never promotes")

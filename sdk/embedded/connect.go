@@ -50,6 +50,7 @@ func warnOfUnused(dir string, cfg Config) {
 		}
 	}
 	note("Listen", cfg.Listen != "")
+	note("Insecure", cfg.Insecure)
 	note("MemoryBytes", cfg.MemoryBytes != 0)
 	note("WebhookAllow", len(cfg.WebhookAllow) > 0)
 	note("FinishUpgrade", cfg.FinishUpgrade)

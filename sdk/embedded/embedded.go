@@ -33,8 +33,8 @@ import (
 // Config configures a [Node]. The zero value of each field selects its default.
 type Config struct {
 	// Connect makes Open use the cluster at Client.Addresses, instead of running a node. Listen,
-	// MemoryBytes, WebhookAllow and FinishUpgrade are then ignored, with a warning. To let the
-	// environment choose:
+	// Insecure, MemoryBytes, WebhookAllow and FinishUpgrade are then ignored, with a warning. To let
+	// the environment choose:
 	//
 	//	_, connect := os.LookupEnv("FANFOLD_ADDR")
 	//	node, err := embedded.Open("data", embedded.Config{Connect: connect, Client: sdk.FromEnv()})
@@ -43,8 +43,11 @@ type Config struct {
 	// slog.Default, for warnings and errors only.
 	Logger *slog.Logger
 	// Listen is a host:port on which the node serves its API, without TLS, to the command line,
-	// other processes and incoming webhooks. Default: no port.
+	// other processes and incoming webhooks. Beyond loopback, callers need a token from
+	// [sdk.Client.CreateToken], except for signed webhooks, approval links and probes. Default: no port.
 	Listen string
+	// Insecure gives everyone who can reach Listen full access, for as long as the node has no tokens.
+	Insecure bool
 	// Client configures the node's client. With Connect, it is a client like any other. Otherwise its
 	// addresses and transport are ignored, and it has the role and scope of its token, or full access
 	// if it has none, even if the node has tokens.

@@ -3,7 +3,6 @@ package embedded
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 
@@ -14,42 +13,36 @@ import (
 // probes the recorded address, and this one fails without a lookup and without reaching a stranger.
 const noAddress = "127.0.0.1:0"
 
-// network connects the application to its node: in memory, or over the port if there is one.
+// network connects the application to its node, in memory. That tells it from the callers on the
+// port, if there is one, who may need a token where the application's own pages do not.
 type network struct {
 	address  string
 	listener net.Listener
-	pipes    *pipenet.Network // nil with a port
+	pipes    *pipenet.Network
 }
 
-func listen(address string, logger *slog.Logger) (*network, error) {
-	if address == "" {
-		pipes := pipenet.New()
-		listener, err := pipes.Listen(noAddress)
-		return &network{noAddress, listener, pipes}, err
+func listen(address string) (*network, error) {
+	pipes := pipenet.New()
+	inMemory, err := pipes.Listen(noAddress)
+	if err != nil || address == "" {
+		return &network{noAddress, inMemory, pipes}, err
 	}
-	listener, err := net.Listen("tcp", address)
+	port, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	own := *listener.Addr().(*net.TCPAddr)
-	if !own.IP.IsLoopback() {
-		logger.Warn("OPEN TO THE NETWORK: traffic is not encrypted, and without tokens anyone who can reach this address can "+
-			"read and change everything", "address", own.String())
-	}
+	own := *port.Addr().(*net.TCPAddr)
 	if own.IP.IsUnspecified() {
 		own.IP = net.IPv4(127, 0, 0, 1)
 	}
-	return &network{address: own.String(), listener: listener}, nil
+	return &network{own.String(), joinListeners(port, inMemory), pipes}, nil
 }
 
 func (n *network) dial(ctx context.Context, kind, address string) (net.Conn, error) {
-	switch {
-	case address != n.address:
+	if address != n.address {
 		return nil, fmt.Errorf("an embedded node cannot reach other nodes, such as %s: run it with `fanfold server`", address)
-	case n.pipes != nil:
-		return n.pipes.Dialer("application")(ctx, kind, address)
 	}
-	return new(net.Dialer).DialContext(ctx, kind, address)
+	return n.pipes.Dialer("application")(ctx, kind, noAddress)
 }
 
 // transport returns a transport that sends every request to the node.
@@ -61,8 +54,55 @@ func (n *network) transport() http.RoundTripper {
 }
 
 // close ends the connections in memory, so that the node need not wait for them.
-func (n *network) close() {
-	if n.pipes != nil {
-		n.pipes.Kill("application")
+func (n *network) close() { n.pipes.Kill("application") }
+
+// jointListener accepts the connections of a port and those in memory. Its address is the port's.
+type jointListener struct {
+	net.Listener
+	inMemory net.Listener
+	accepted chan acceptance
+	open     context.Context
+	shut     context.CancelFunc
+}
+
+type acceptance struct {
+	conn net.Conn
+	err  error
+}
+
+func joinListeners(port, inMemory net.Listener) *jointListener {
+	l := &jointListener{Listener: port, inMemory: inMemory, accepted: make(chan acceptance)}
+	l.open, l.shut = context.WithCancel(context.Background())
+	go l.acceptFrom(port)
+	go l.acceptFrom(inMemory)
+	return l
+}
+
+// acceptFrom passes errors on too, because the server decides which of them are temporary.
+func (l *jointListener) acceptFrom(source net.Listener) {
+	for l.open.Err() == nil {
+		conn, err := source.Accept()
+		select {
+		case l.accepted <- acceptance{conn, err}:
+		case <-l.open.Done():
+			if err == nil {
+				_ = conn.Close()
+			}
+		}
 	}
+}
+
+func (l *jointListener) Accept() (net.Conn, error) {
+	select {
+	case next := <-l.accepted:
+		return next.conn, next.err
+	case <-l.open.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *jointListener) Close() error {
+	l.shut()
+	_ = l.inMemory.Close() // cannot fail
+	return l.Listener.Close()
 }

@@ -32,7 +32,7 @@ func (n *Node) start(dir string, cfg Config) (err error) {
 	if cfg.MemoryBytes != 0 && cfg.MemoryBytes < minMemory {
 		return fmt.Errorf("MemoryBytes %d is less than 128 MiB", cfg.MemoryBytes)
 	}
-	if n.network, err = listen(cfg.Listen, cfg.Logger); err != nil {
+	if n.network, err = listen(cfg.Listen); err != nil {
 		return err
 	}
 	n.ownerSecret = rand.Text()
@@ -61,7 +61,7 @@ func (n *Node) nodeConfig(dir string, cfg Config) cluster.Config {
 		NodeID: nodeID, DataDir: dir, Logger: cfg.Logger, MemoryBytes: cfg.MemoryBytes, WebhookAllow: cfg.WebhookAllow,
 		HeartbeatTimeout: electionDelay, StallTimeout: stallTimeout, Ballast: true, OnFatal: n.halt, Version: "embedded",
 		APIListener: n.network.listener, APIAdvertise: address, RaftAdvertise: noAddress, BrowserHosts: []string{"localhost"},
-		OwnerSecret: n.ownerSecret,
+		OwnerSecret: n.ownerSecret, Insecure: cfg.Insecure,
 		DialAPI: func(ctx context.Context, address string) (net.Conn, error) {
 			return n.network.dial(ctx, "tcp", address)
 		},

@@ -20,9 +20,6 @@ import (
 // connected to. If that is not this node's port, the request has come through a proxy, which
 // decides what names it serves. Headers such as X-Forwarded-For prove nothing: a page can set them.
 func (s *server) withBrowserHosts(next http.Handler) http.Handler {
-	if len(s.cfg.BrowserHosts) == 0 {
-		return next
-	}
 	advertised := &url.URL{Host: s.cfg.Address}
 	machine, _ := os.Hostname()
 	allowed := slices.Concat(s.cfg.BrowserHosts, []string{"localhost", advertised.Hostname(), machine})
@@ -34,7 +31,7 @@ func (s *server) withBrowserHosts(next http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-		if local != nil && local.IP.IsLoopback() && isBrowser(r.Header) {
+		if local != nil && local.IP.IsLoopback() && isBrowser(r.Header) && s.checksBrowserHost(r) {
 			asked := &url.URL{Host: r.Host}
 			port := cmp.Or(asked.Port(), "80")
 			if direct := port == strconv.Itoa(local.Port) || port == advertised.Port(); direct && !isOwn(asked.Hostname()) {
@@ -45,6 +42,12 @@ func (s *server) withBrowserHosts(next http.Handler) http.Handler {
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// checksBrowserHost reports whether a request is subject to the check. By default, a node that requires
+// credentials keeps its aliases, because a page under a foreign name has none.
+func (s *server) checksBrowserHost(r *http.Request) bool {
+	return len(s.cfg.BrowserHosts) > 0 || (r.TLS == nil && !s.requiresTokens())
 }
 
 // isBrowser reports whether a request has a header that browsers add. Only Origin is certain, and

@@ -8,6 +8,25 @@ import (
 	"testing"
 )
 
+func TestBrowserHosts_ByDefaultOnlyAnOpenNodeChecks(t *testing.T) {
+	w := newServerWorld(t)
+	for hasTokens, want := range map[bool]int{false: http.StatusForbidden, true: http.StatusOK} {
+		node := httptest.NewServer(New(w.leader, Config{TokensNoted: func() bool { return hasTokens }}))
+		defer node.Close()
+		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, node.URL+"/livez", nil)
+		r.Host = strings.Replace(r.Host, "127.0.0.1", "other.test", 1)
+		r.Header.Set("User-Agent", "Mozilla/5.0")
+		res, err := node.Client().Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		res.Body.Close()
+		if res.StatusCode != want {
+			t.Errorf("with tokens %t: got %s, want %d", hasTokens, res.Status, want)
+		}
+	}
+}
+
 func TestBrowserHosts_AForeignNameIsRejected(t *testing.T) {
 	w := newServerWorld(t)
 	node := httptest.NewServer(New(w.leader, Config{BrowserHosts: []string{"Mine.test"}}))

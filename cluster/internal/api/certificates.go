@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -62,6 +63,20 @@ func Guard(next http.Handler) http.Handler {
 func needsNoCertificate(r *http.Request) bool {
 	return r.URL.Path == "/livez" || r.URL.Path == "/readyz" || isHealthCheck(r.URL.Path) ||
 		strings.HasPrefix(r.URL.Path, wire.AnswerPath) || (r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, "/hooks/"))
+}
+
+// needsToken reports whether a request needs a token even in a cluster that has none. The listener
+// decides, and not the caller's address, because a proxy on this machine looks like a local caller.
+// Only an application that embeds the node connects in memory.
+func (s *server) needsToken(r *http.Request) bool {
+	if !s.cfg.PortNeedsToken {
+		return false
+	}
+	if who, secured := r.Context().Value(callerKey{}).(Caller); secured {
+		return who.Role == ""
+	}
+	_, onPort := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	return onPort
 }
 
 // PlainRefused returns a handler that rejects plaintext requests to a TLS port.

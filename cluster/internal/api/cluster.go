@@ -64,6 +64,9 @@ func (s *server) ClusterStatus(
 		res.InternalErrors = convert.InternalErrors(stored)
 	case !req.GetBrief():
 		s.addStatusDetails(res, &st)
+		if s.cfg.Exposed {
+			setResponseHeader(ctx, secret.ExposedHeader, "1")
+		}
 		if state := s.cfg.SecretFile(); state != "" {
 			setResponseHeader(ctx, secret.FileHeader, state)
 		}

@@ -10,6 +10,11 @@ import (
 // tokenNotice is how long before its expiry a token is reported.
 const tokenNotice = 7 * 24 * time.Hour
 
+func (s *server) requiresTokens() bool {
+	hasTokens := s.host.Machine().Tokens() != nil || s.cfg.TokensNoted()
+	return (hasTokens || s.auth.Closed || s.cfg.PortNeedsToken) && !s.cfg.IgnoreTokens
+}
+
 // safeguards leaves out the names of tokens, which only administrators may list.
 func (s *server) safeguards(st *Status) *apiv1.NodeSafeguards {
 	g := &apiv1.NodeSafeguards{
@@ -19,7 +24,7 @@ func (s *server) safeguards(st *Status) *apiv1.NodeSafeguards {
 		g.CertificateExpiresMs = st.CertificateExpires.UnixMilli()
 	}
 	set := s.host.Machine().Tokens()
-	g.Tokens = (set != nil || s.auth.Closed || s.cfg.TokensNoted()) && !s.cfg.IgnoreTokens
+	g.Tokens = s.requiresTokens()
 	if !g.Tokens {
 		return g
 	}

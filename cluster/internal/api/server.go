@@ -96,6 +96,11 @@ type Config struct {
 	SecretFile func() string
 	// OwnerSecret is cluster.Config.OwnerSecret.
 	OwnerSecret string
+	// PortNeedsToken makes callers on the network who have no certificate need a token, even if the
+	// cluster has none.
+	PortNeedsToken bool
+	// Exposed says that the node listens beyond loopback.
+	Exposed bool
 	// TokensNoted reports whether the cluster is known to have tokens, even if this node's state lacks
 	// them. Default: never.
 	TokensNoted func() bool
@@ -130,7 +135,8 @@ type server struct {
 	signalTypes signalexamples.Registry
 	slowUploads slowUploads
 
-	backupMS atomic.Int64 // when it last served a backup
+	backupMS atomic.Int64  // when it last served a backup
+	revoking chan struct{} // semaphore; see revokeToken
 }
 
 var _ apiv1connect.FanfoldHandler = (*server)(nil)
@@ -179,6 +185,7 @@ func New(h Host, cfg Config) http.Handler {
 		finder: jobindex.NewText(func() *fsm.View { return h.Machine().View() }),
 		jobs:   jobindex.New(h.Machine),
 	}
+	s.revoking = make(chan struct{}, 1)
 	s.census.Compute = s.takeCensus
 	s.noticedRuns.Compute = s.searchNotices
 	s.noticedRuns.Unhurried = true
@@ -252,6 +259,7 @@ func (s *server) authenticator() *authz.Authenticator {
 		RuleOf:       func(r *http.Request) authz.Rule { return ruleOf(r, pages) },
 		Certificate:  func(r *http.Request) string { return callerOf(r).Name },
 		WhyRejected:  func(r *http.Request) string { return callerOf(r).Wrong },
+		NeedsToken:   s.needsToken,
 		IsNode:       isNodeCall,
 		IsRemoved:    s.isRemoved,
 		Reject: func(w http.ResponseWriter, r *http.Request, why *fsm.Refusal) {

@@ -59,9 +59,28 @@ func (s *server) DeleteToken(ctx context.Context, req *apiv1.DeleteTokenRequest)
 			if err := convert.CheckName("token", q.GetName()); err != nil {
 				return nil, err
 			}
-			index, err := eng.DeleteToken(ctx, q.GetName())
+			index, err := s.revokeToken(ctx, eng, q.GetName())
 			return &apiv1.DeleteTokenResponse{Index: index}, err
 		})
+}
+
+// revokeToken revokes a token, unless that would open the cluster. The state machine cannot decide
+// this, because it does not know whether the nodes have a secret.
+//
+// Revocations take turns, or two of them would each leave the other's token. A turn lasts until the
+// outcome is known, even if the caller gives up; the next leader applies the log before it serves.
+func (s *server) revokeToken(ctx context.Context, eng *engine.Engine, name string) (index uint64, err error) {
+	select {
+	case s.revoking <- struct{}{}:
+		defer func() { <-s.revoking }()
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+	if all := s.host.Machine().Tokens().List(); !s.auth.Closed && len(all) == 1 && all[0].Name == name {
+		return 0, convert.Refuse(fsm.CodeConflict, "this is the last token, and without it every caller would be "+
+			"an admin: create another admin token, then revoke this one")
+	}
+	return eng.DeleteToken(context.WithoutCancel(ctx), name)
 }
 
 var _ = declare("ListTokens", policy{roles: authz.Admin, scope: authz.Cluster, beforeUpgrade: true})

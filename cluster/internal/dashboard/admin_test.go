@@ -8,13 +8,13 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-func TestTokens_RevokingTheLastOneSaysWhatFollows(t *testing.T) {
+func TestTokens_TheLastOneHasNoButton(t *testing.T) {
 	tokens := []*apiv1.Token{{Name: "root"}, {Name: "ci"}}
-	for count, want := range map[int]bool{1: true, 2: false} {
+	for count, want := range map[int]int{1: 0, 2: 2} {
 		var page bytes.Buffer
 		new(dashboard).render(&page, "tokens", &frame{View: &tokensView{Tokens: first(tokens[:count])}})
-		asks := strings.Contains(page.String(), "</summary><div><p>This is the last token. Revoking it turns off")
-		if asks != want || strings.Count(page.String(), `value="token.revoke"`) != count {
+		explains := strings.Contains(page.String(), "create another admin token first")
+		if explains != (want == 0) || strings.Count(page.String(), `value="token.revoke"`) != want {
 			t.Errorf("with %d tokens:\n%s", count, &page)
 		}
 	}

@@ -42,8 +42,10 @@ type Identity struct {
 	// Tokens says that the cluster has tokens, even if this node's state lacks them. The checksum omits
 	// it too.
 	Tokens bool `json:"tokens,omitempty"`
-	// Secret says that the cluster has a secret. The checksum omits it too.
+	// Secret says that the cluster has a secret, and TLS that it has certificates instead. The checksum
+	// omits them too.
 	Secret bool   `json:"secret,omitempty"`
+	TLS    bool   `json:"tls,omitempty"`
 	Sum    uint32 `json:"sum,omitempty"` // checksum; 0 in files written by older versions
 }
 

@@ -45,10 +45,15 @@ func (m *processMachine) SetHost(host string) error {
 func (m *processMachine) Start(c Command) (err error) {
 	args := []string{
 		m.namespace(), *fanfold, "server", "--id", m.id, "--data", m.data(),
-		"--api", c.Self.APIAddress, "--raft", c.Self.RaftAddress, "--tls", c.Certificates,
+		"--api", c.Self.APIAddress, "--raft", c.Self.RaftAddress,
+	}
+	if c.Certificates != "" {
+		args = append(args, "--tls", c.Certificates)
+	} else {
+		args = append(args, "--insecure")
 	}
 	if len(c.Peers) > 0 {
-		args = append(args, "--peers", peersFlag(c.Peers), "--wait-for-peers")
+		args = append(args, "--peers", peersFlag(c.Peers))
 	}
 	if len(c.Join) > 0 {
 		args = append(args, "--join", strings.Join(c.Join, ","))

@@ -11,32 +11,31 @@ func TestRule_MatchesOnlyWhatItNames(t *testing.T) {
 	for _, c := range []struct {
 		rule           string
 		who            Person
-		now, legacy    bool
+		matches        bool
 		interpretation string
 	}{
-		{"ops", ops, false, true, "group ops"},
-		{"ops", member, true, true, "group ops"},
-		{"ann@example.com", member, false, true, "user ann@example.com"},
-		{"user:ops", ops, true, true, "user ops"},
-		{"user:ops", member, false, false, "user ops"},
-		{"user:Ops", ops, false, false, "user Ops"},
-		{"group:ops", ops, false, false, "group ops"},
-		{"group:ann@example.com", member, true, true, "group ann@example.com"},
-		{"user:Bo@Example.com", member, true, true, "user Bo@Example.com"},
-		{"user:kim@example.com", Person{Name: "\u212aim@example.com"}, false, false, "user kim@example.com"},
-		{"domain:example.com", member, true, true, "domain example.com"},
-		{"domain:ample.com", member, false, false, "domain ample.com"},
-		{"domain:example.com", Person{Name: "a@eu.example.com"}, false, false, "domain example.com"},
-		{"*@example.com", member, true, false, "domain example.com"},
-		{"system:ops", Person{Groups: []string{"system:ops"}}, true, true, "group system:ops"},
-		{"*", ops, true, true, "everyone"},
+		{"ops", ops, false, "group ops"},
+		{"ops", member, true, "group ops"},
+		{"ann@example.com", member, false, "user ann@example.com"},
+		{"user:ops", ops, true, "user ops"},
+		{"user:ops", member, false, "user ops"},
+		{"user:Ops", ops, false, "user Ops"},
+		{"group:ops", ops, false, "group ops"},
+		{"group:ann@example.com", member, true, "group ann@example.com"},
+		{"user:Bo@Example.com", member, true, "user Bo@Example.com"},
+		{"user:kim@example.com", Person{Name: "\u212aim@example.com"}, false, "user kim@example.com"},
+		{"domain:example.com", member, true, "domain example.com"},
+		{"domain:ample.com", member, false, "domain ample.com"},
+		{"domain:example.com", Person{Name: "a@eu.example.com"}, false, "domain example.com"},
+		{"*@example.com", member, true, "domain example.com"},
+		{"system:ops", Person{Groups: []string{"system:ops"}}, true, "group system:ops"},
+		{"*", ops, true, "everyone"},
 	} {
 		p := &Config{Rules: rules(t, c.rule+"=admin")}
-		_, now := p.Rule(c.who)
+		_, matches := p.Rule(c.who)
 		read := p.Matches(p.Rules[0])
-		p.LegacyRules = true
-		if _, legacy := p.Rule(c.who); now != c.now || legacy != c.legacy || read != c.interpretation {
-			t.Errorf("%s, read as %s, for %v: matches %t, with legacy rules %t", c.rule, read, c.who, now, legacy)
+		if matches != c.matches || read != c.interpretation {
+			t.Errorf("%s, read as %s, for %v: matches %t", c.rule, read, c.who, matches)
 		}
 	}
 	for _, bad := range []string{"user:=read", "group: ops=read", "user:*@example.com=read", "domain:@example.com=read", "domain:*.example.com=read"} {

@@ -15,22 +15,19 @@ type subject struct {
 type subjectKind string
 
 const (
-	everyone    subjectKind = "everyone"
-	user        subjectKind = "user"
-	group       subjectKind = "group"
-	domain      subjectKind = "domain"
-	userOrGroup subjectKind = "user or group" // see Config.LegacyRules
+	everyone subjectKind = "everyone"
+	user     subjectKind = "user"
+	group    subjectKind = "group"
+	domain   subjectKind = "domain"
 )
 
-func subjectOf(who string, legacy bool) subject {
+func subjectOf(who string) subject {
 	prefix, name, prefixed := strings.Cut(who, ":")
 	switch kind := subjectKind(prefix); {
 	case who == "*":
 		return subject{kind: everyone}
 	case prefixed && (kind == user || kind == group || kind == domain):
 		return subject{kind, name}
-	case legacy:
-		return subject{userOrGroup, who}
 	case strings.HasPrefix(who, "*@"):
 		return subject{domain, who[len("*@"):]}
 	case strings.Contains(who, "@"):
@@ -41,8 +38,8 @@ func subjectOf(who string, legacy bool) subject {
 
 // checkSubject rejects the left side of a rule that cannot match as its author expects.
 func checkSubject(who string) error {
-	switch s := subjectOf(who, true); {
-	case s.kind == everyone, s.kind == userOrGroup:
+	switch s := subjectOf(who); {
+	case !strings.HasPrefix(who, string(s.kind)+":"): // a bare name is taken as it is
 	case s.name == "" || s.name != strings.TrimSpace(s.name):
 		return fmt.Errorf("expected the name of a %s right after the colon", s.kind)
 	case strings.Contains(s.name, "*"), s.kind == domain && strings.Contains(s.name, "@"):
@@ -59,17 +56,13 @@ func (s subject) matches(who Person) bool {
 		return !who.NoDomain && strings.HasSuffix(lower(who.Name), "@"+lower(s.name))
 	case group:
 		return slices.ContainsFunc(who.Groups, s.matchesGroup)
-	case userOrGroup:
-		return s.name == who.Name || slices.ContainsFunc(who.Groups, s.matchesGroup)
 	}
 	return true
 }
 
 func (s subject) matchesGroup(name string) bool {
-	return (s.isGroup() && name == s.name) || (s.kind == group && name == "/"+s.name) // Keycloak sends paths
+	return s.kind == group && (name == s.name || name == "/"+s.name) // Keycloak sends paths
 }
-
-func (s subject) isGroup() bool { return s.kind == group || s.kind == userOrGroup }
 
 // lower folds only ASCII letters: Unicode folding would equate addresses of different mailboxes.
 func lower(text string) string {
@@ -84,7 +77,7 @@ func lower(text string) string {
 // groupSubjects returns the subjects of the rules that depend on a user's groups.
 func (p *Config) groupSubjects() (all []subject) {
 	for _, r := range p.Rules {
-		if s := subjectOf(r.Who, p.LegacyRules); s.isGroup() {
+		if s := subjectOf(r.Who); s.kind == group {
 			all = append(all, s)
 		}
 	}
@@ -93,6 +86,6 @@ func (p *Config) groupSubjects() (all []subject) {
 
 // Matches describes whom a rule matches, such as "group ops".
 func (p *Config) Matches(r Rule) string {
-	s := subjectOf(r.Who, p.LegacyRules)
+	s := subjectOf(r.Who)
 	return strings.TrimSpace(string(s.kind) + " " + s.name)
 }

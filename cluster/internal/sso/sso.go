@@ -61,8 +61,6 @@ type Config struct {
 	Rules    []Rule
 	Proxy    *Proxy    // nil disables authentication by a proxy
 	Provider *Provider // nil disables OpenID Connect
-	// LegacyRules makes a bare name in a rule match both a user and a group, as in release 0.2.
-	LegacyRules bool
 }
 
 // Who returns the user who made a request. ok is false if the request is not authenticated.
@@ -111,7 +109,7 @@ func (p *Config) At() string {
 
 // Rule returns the first rule that matches a user. ok is false if none does.
 func (p *Config) Rule(who Person) (r Rule, ok bool) {
-	i := slices.IndexFunc(p.Rules, func(r Rule) bool { return subjectOf(r.Who, p.LegacyRules).matches(who) })
+	i := slices.IndexFunc(p.Rules, func(r Rule) bool { return subjectOf(r.Who).matches(who) })
 	if i < 0 {
 		return r, false
 	}

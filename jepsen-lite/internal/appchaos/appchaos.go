@@ -31,6 +31,7 @@ type Config struct {
 	Dir       string   // an empty directory
 	Addresses []string // the API and Raft address of each node in turn
 	Command   []string // starts jepsen-lite: an executable and the arguments before the sub-command
+	Insecure  bool     // Addresses may be beyond loopback
 	Seed      uint64
 	Ready     func(apiAddresses []string)
 	Note      func(format string, args ...any)
@@ -84,6 +85,9 @@ func Run(ctx context.Context, c Config) (_ *Report, err error) {
 	r := &run{Config: c, report: Report{Seed: c.Seed}}
 	acks := filepath.Join(c.Dir, "acknowledged.txt")
 	args := []string{"--" + AcksFlag, acks}
+	if c.Insecure {
+		args = append(args, "--insecure")
+	}
 	if c.App != nil {
 		if r.kinds, err = appfault.Parse(c.App.Nemeses); err != nil {
 			return nil, err

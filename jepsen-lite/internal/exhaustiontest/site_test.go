@@ -127,7 +127,7 @@ func (s *site) launch(nodes ...*node) {
 	s.t.Helper()
 	for _, n := range nodes {
 		args := child.Cluster{Command: []string{"-c", n.limit + ` && exec "$0" "$@"`, *fanfold, "server"}, Peers: s.peers}.
-			Args(n.Node, "--wait-for-peers")
+			Args(n.Node)
 		log, err := os.OpenFile(n.Log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 		s.check(err)
 		ctx, kill := context.WithCancel(context.Background())

@@ -114,7 +114,7 @@ func (s *site) startNode(i int) {
 	}
 	id := fmt.Sprint("n", i+1)
 	s.nodes[i] = s.start(id, nil, s.inside(*fanfold, "server", "--id", id, "--data", id, "--api", nodeAddress(i),
-		"--raft", fmt.Sprintf("10.0.0.%d:7401", i+1), "--peers", strings.Join(peers, ","))...)
+		"--raft", fmt.Sprintf("10.0.0.%d:7401", i+1), "--peers", strings.Join(peers, ","), "--insecure")...)
 }
 
 // leader waits until all nodes respond and agree on a leader, and returns its position.

@@ -39,6 +39,8 @@ type Authenticator struct {
 	Certificate func(*http.Request) string
 	// WhyRejected returns what is wrong with a request's client certificate, or "".
 	WhyRejected func(*http.Request) string
+	// NeedsToken reports whether a request needs a token even if the cluster has none.
+	NeedsToken func(*http.Request) bool
 	// IsNode reports whether a request comes from another node of the cluster.
 	IsNode func(r *http.Request, hasNodeSecret bool) bool
 	// IsRemoved reports whether a node was removed from the cluster.
@@ -117,6 +119,8 @@ func (s *Authenticator) authenticate(q request) admission {
 		return admission{actor: &Actor{basis: statusOnly}}
 	case s.People != nil && s.isPage(q.Request):
 		return s.bySingleSignOn(q, set)
+	case s.NeedsToken(q.Request):
+		return s.byToken(q, set, s.identityOf(q.Request), "")
 	case forwarded && !s.isPage(q.Request):
 		return s.fromNode(q, set, node)
 	}
@@ -183,6 +187,10 @@ func (s *Authenticator) byToken(q request, set *fsm.Tokens, who Identity, proble
 	case q.Method == http.MethodGet && s.isPage(q.Request):
 		s.askToSignIn(q.w, q.Request, http.StatusUnauthorized, problem)
 		return admission{}
+	case q.secret == "" && set == nil && s.OwnerSecret != "":
+		return s.rejectCredentials(q, subcode.TokenRequired,
+			"authentication required: this embedded node listens on the network, so its application must create "+
+				"a token for you with Client.CreateToken, or set embedded.Config.Insecure")
 	case q.secret == "":
 		return s.rejectCredentials(q, subcode.TokenRequired,
 			"authentication required: pass a token with --token, FANFOLD_TOKEN "+

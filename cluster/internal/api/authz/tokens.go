@@ -70,8 +70,8 @@ func (s *Authenticator) findToken(ctx context.Context, secret string) (token fsm
 		if secret == "" {
 			return true
 		}
-		if set == nil { // a closed node is asked for the first token before it has applied it
-			return leading || !s.Closed
+		if set == nil { // a follower is asked for the first token before it has applied it
+			return leading
 		}
 		token, ok = set.Find(secret, s.Now().UnixMilli())
 		return ok || leading

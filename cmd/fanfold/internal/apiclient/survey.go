@@ -22,6 +22,7 @@ type Probe struct {
 	Took    time.Duration
 	// SecretFile is the value of secret.FileHeader.
 	SecretFile string
+	Exposed    bool // the node listens beyond loopback
 }
 
 // WrongClock reports whether the probe has failed because one side's clock is wrong.
@@ -118,7 +119,8 @@ func (c *Client) probe(ctx context.Context, address string, timeout time.Duratio
 		return Probe{Address: address, Err: err}
 	}
 	file := call.ResponseHeader().Get(secret.FileHeader)
-	return Probe{Address: address, Status: res, Took: time.Since(began), SecretFile: file}
+	exposed := call.ResponseHeader().Get(secret.ExposedHeader) != ""
+	return Probe{Address: address, Status: res, Took: time.Since(began), SecretFile: file, Exposed: exposed}
 }
 
 // Conflict returns an error if the given addresses lead to more than one cluster.

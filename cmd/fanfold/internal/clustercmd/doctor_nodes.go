@@ -21,7 +21,7 @@ import (
 )
 
 const twoClustersAdvice = "do not remove or empty any node: nodes that lost their disks may have bootstrapped a new " +
-	"cluster beside the one that has the data; see \"Two clusters\" in docs/backup.md"
+	"cluster beside the one that has the data; see docs/troubleshooting.md#two-clusters"
 
 const clockAdvice = "compare `date -u` on the nodes and on this machine, and correct the clock that is wrong"
 

@@ -16,7 +16,8 @@ const maxBackupAge = 48 * time.Hour
 // checkSafeguards warns about what a cluster on network addresses lacks for production.
 func checkSafeguards(s *apiv1.ClusterStatusResponse, nodes []apiclient.Probe, hasTokens bool) (all []Finding) {
 	g := s.GetSafeguards()
-	if g == nil || !slices.ContainsFunc(s.GetNodes(), onNetwork) {
+	exposed := slices.ContainsFunc(nodes, func(p apiclient.Probe) bool { return p.Exposed })
+	if g == nil || (!exposed && !slices.ContainsFunc(s.GetNodes(), onNetwork)) {
 		return nil
 	}
 	if g.GetCertificateExpiresMs() == 0 {

@@ -148,7 +148,7 @@ func stepsAfterRestore(f cluster.Restore, peers []string) (steps []string) {
 			"empty data directories", f.NodeID, f.DataDir)}
 	}
 	for _, p := range f.Peers {
-		step := fmt.Sprintf("fanfold server --id %s --data %s --raft %s --api %s --peers %s --wait-for-peers",
+		step := fmt.Sprintf("fanfold server --id %s --data %s --raft %s --api %s --peers %s",
 			p.ID, filepath.Join(f.DataDir, p.ID), p.RaftAddress, p.APIAddress, strings.Join(peers, ","))
 		if f.HasSecret {
 			step += " --secret-file FILE"

@@ -111,56 +111,38 @@ func tokenListCmd(a *cli.App) *cobra.Command {
 }
 
 func tokenRevokeCmd(a *cli.App) *cobra.Command {
-	var confirmed bool
 	cmd := &cobra.Command{
-		Use:     "revoke NAME [--yes]",
+		Use:     "revoke NAME",
 		Short:   "Revoke a token, effective within seconds",
 		Example: cli.Examples("fanfold token revoke ci"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
-		Long: `Revokes a token, effective within seconds. Unless the nodes have --secret-file, revoking the last
-token turns off authentication: anyone who can reach the cluster then has full access. On a terminal,
-the command asks first; elsewhere it only warns. To replace the last token, create another admin
-token before you revoke it.`,
+		Long: `Revokes a token, effective within seconds. Unless the nodes have --secret-file, the last token
+cannot be revoked: create another admin token first.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return revokeToken(cmd.Context(), a, args[0], !confirmed && a.Interactive())
+			return revokeToken(cmd.Context(), a, args[0])
 		},
 	}
-	cmd.Flags().BoolVar(&confirmed, "yes", false, "skip the confirmation prompt for the last token")
+	cmd.Flags().Bool("yes", false, "has no effect") // scripts for release 0.9 pass it
+	_ = cmd.Flags().MarkHidden("yes")
 	return cmd
 }
 
-// revokeToken revokes a token, and warns if it was the last. With ask, the user must confirm that.
-func revokeToken(ctx context.Context, a *cli.App, name string, ask bool) error {
+// revokeToken revokes a token, and says so if it was the last.
+func revokeToken(ctx context.Context, a *cli.App, name string) error {
 	client, err := a.Client()
 	if err != nil {
 		return err
-	}
-	before, closed, err := listTokens(ctx, client)
-	if err != nil && ask { // it may be the last token
-		return err
-	}
-	last := len(before) == 1 && before[0].GetName() == name
-	if last && ask && !closed {
-		a.Note("%s is the last token: without it, anyone who can reach the cluster has full access", name)
-		const prompt = "type the token's name to turn off authentication: "
-		if err := a.Confirm(ctx, prompt, name, "nothing was revoked"); err != nil {
-			return err
-		}
 	}
 	request := &apiv1.DeleteTokenRequest{Name: name}
 	if _, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.DeleteToken, request); err != nil {
 		return err
 	}
 	a.Note("token %s revoked", name)
-	if !last && !closed { // the first list may have failed, or someone may have revoked the others since
-		var after []*apiv1.Token
-		after, closed, err = listTokens(ctx, client)
-		last = err == nil && len(after) == 0
-	}
-	switch {
+	left, closed, err := listTokens(ctx, client)
+	switch last := err == nil && len(left) == 0; {
 	case last && closed:
 		a.Note("that was the last token: create another with `fanfold token create NAME --role admin --secret-file FILE`")
-	case last:
+	case last: // a leader of release 0.9 allows it
 		a.Note("warning: that was the last token, so authentication is off: anyone who can reach the cluster has " +
 			"full access until you run `fanfold token create NAME --role admin`")
 	}

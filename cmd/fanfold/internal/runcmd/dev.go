@@ -37,6 +37,7 @@ type devFlags struct {
 	data, kill, log        string
 	demo, keep, open       bool
 	chaos, sample          bool
+	insecure               bool
 	browserHosts           []string
 	seed                   uint64
 	ttl                    time.Duration
@@ -127,6 +128,7 @@ independent programs. Any difference exits with 1.`,
 	flags.StringVar(&f.data, "data", "", "data directory (default: a temporary directory)")
 	flags.StringSliceVar(&f.browserHosts, "browser-hosts", []string{"localhost"},
 		"host names under which browsers may use a loopback address, besides this machine's (not with --chaos or --demo)")
+	flags.BoolVar(&f.insecure, "insecure", false, "allow --api and --raft beyond loopback, where anyone has full access")
 	flags.BoolVar(&f.open, "open", false, "open the dashboard in a browser")
 	flags.BoolVar(&f.keep, "keep", false, "keep the temporary data directory on exit")
 	flags.StringVar(&f.log, "log", "warn", "log level of the in-process node (single node, without --demo)")
@@ -179,6 +181,11 @@ func (f devFlags) checkAddresses() error {
 		if _, port, err := net.SplitHostPort(address); err != nil || port == "" || port == "0" {
 			return exit.Usagef("invalid %s %q: expected host:port, such as 127.0.0.1:7400", flag, address)
 		}
+		// The nodes check this too, but their advice is for `fanfold server`.
+		if at, err := net.ResolveTCPAddr("tcp", address); err == nil && !at.IP.IsLoopback() && !f.insecure {
+			return exit.Usagef("%s %s would give everyone on the network full access: use 127.0.0.1, add --insecure, "+
+				"or run `fanfold server` with --secret-file", flag, address)
+		}
 	}
 	return nil
 }
@@ -206,7 +213,7 @@ func devEmbedded(ctx context.Context, a *cli.App, f devFlags, dir string) error 
 	}
 	config := cluster.Config{
 		NodeID: "n1", DataDir: dir, APIAddress: api, RaftAddress: raft, Logger: logger,
-		Version: a.Version, WebhookAllow: loopback, BrowserHosts: f.browserHosts,
+		Version: a.Version, WebhookAllow: loopback, BrowserHosts: f.browserHosts, Insecure: f.insecure,
 	}
 	stopSample := func() {}
 	defer func() { stopSample() }()
@@ -227,6 +234,9 @@ func devCluster(ctx context.Context, a *cli.App, f devFlags, dir string) error {
 		c.Args = append(c.Args, "--webhook-allow", network.String())
 	}
 	c.Args = append(c.Args, "--browser-hosts="+strings.Join(f.browserHosts, ","))
+	if f.insecure {
+		c.Args = append(c.Args, "--insecure")
+	}
 	stop := func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 		defer cancel()

@@ -67,7 +67,7 @@ func devChaos(ctx context.Context, a *cli.App, f devFlags, dir string) error {
 	}
 	report, err := chaos.RunDev(ctx, chaos.DevConfig{
 		Dir: dir, Addresses: addresses, Command: []string{executable, "chaos"}, Seed: f.seed,
-		Note: a.Note,
+		Note: a.Note, Insecure: f.insecure,
 		Ready: func(api []string) {
 			fmt.Fprintf(a.Out,
 				"%d nodes are running under faults with seed %d; their data and logs are in %s\n", f.nodes, f.seed, dir)

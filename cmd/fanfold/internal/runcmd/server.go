@@ -35,7 +35,8 @@ func serverCmd(a *cli.App) *cobra.Command {
 			"bootstrap a cluster together; give all of them the same list. With --join, the node joins a\n" +
 			"running cluster. With neither, it bootstraps a single-node cluster. After the first start,\n" +
 			"membership is read from the data directory. A node that never had peers does not serve while an\n" +
-			"address in these flags answers as another cluster.\n\n" +
+			"address in these flags answers as another cluster. Beyond loopback, a node needs --secret-file,\n" +
+			"--tls or --insecure.\n\n" +
 			"Every flag can also be set in a file (--config) or an environment variable. `fanfold config\n" +
 			"print` shows the effective configuration.",
 		Example: cli.Examples(
@@ -117,8 +118,8 @@ func serverCmd(a *cli.App) *cobra.Command {
 		"Raft address to advertise to other nodes (default: --raft)")
 	flags.StringSliceVar(&peers, "peers", nil,
 		"initial members of a new cluster, as ID=RAFT/API, or '' for a single node")
-	flags.BoolVar(&config.WaitForPeers, "wait-for-peers", false,
-		"bootstrap only when every node in --peers responds and has no data (recommended)")
+	flags.BoolVar(&config.WaitForPeers, "wait-for-peers", true,
+		"bootstrap only when every node in --peers responds and has no data")
 	flags.StringVar(&join, "join", "", "API addresses of an existing cluster to join")
 	userinput.CountVar(flags, &config.TrailingLogs, "trailing-logs", 0, "omit the flag for the default of 20480",
 		"number of log entries to keep for lagging followers (default 20480)")
@@ -135,9 +136,12 @@ func serverCmd(a *cli.App) *cobra.Command {
 		"private networks that webhooks may be delivered to, in CIDR notation")
 	flags.StringVar(&config.Certificates, "tls", "",
 		"directory of this node's certificates (see fanfold tls init); enables mutual TLS on both ports")
-	flags.BoolVar(&config.AnyClient, "any-client", false, "accept clients without a certificate, with --tls")
+	flags.BoolVar(&config.AnyClient, "any-client", false, "with --tls, accept clients that have a token but no certificate")
+	flags.BoolVar(&config.Insecure, "insecure", false,
+		"listen beyond loopback without --secret-file or --tls; tokens are still enforced, if there are any")
 	flags.StringSliceVar(&config.BrowserHosts, "browser-hosts", nil,
-		"on a loopback address, reject browsers that use a host name other than these, localhost and this machine's (default: any name)")
+		"on a loopback address, reject browsers that use a host name other than these, localhost and this "+
+			"machine's (default: only while the node has neither TLS nor tokens)")
 	flags.BoolVar(&config.IgnoreTokens, "ignore-tokens", false,
 		"disable token authentication, to recover when all admin tokens are lost")
 	signIn.add(flags)
@@ -154,6 +158,7 @@ func serverCmd(a *cli.App) *cobra.Command {
 	flags.String(configFlag, "", "YAML configuration file, keyed by flag name (or FANFOLD_CONFIG); variables such "+
 		"as FANFOLD_CONFIG_ID set single flags")
 	names = settingNames(flags)
+	_ = flags.MarkHidden("wait-for-peers") // still a setting: units and files for release 0.9 have it
 	groupServerFlags(cmd)
 	return cmd
 }
@@ -162,14 +167,14 @@ func groupServerFlags(cmd *cobra.Command) {
 	cli.GroupFlags(cmd, "Cluster", cli.HostsFlag, cli.SecretFlag)
 	cli.GroupFlags(cmd, "Node", "id", "data", configFlag, "log")
 	cli.GroupFlags(cmd, "Network", "api", "raft", "api-advertise", "raft-advertise", "proxy-grace")
-	cli.GroupFlags(cmd, "First start", "peers", "wait-for-peers", "join")
-	cli.GroupFlags(cmd, "Security", "tls", "any-client", "browser-hosts", "webhook-allow", "no-audit",
+	cli.GroupFlags(cmd, "First start", "peers", "join")
+	cli.GroupFlags(cmd, "Security", "tls", "any-client", "insecure", "browser-hosts", "webhook-allow", "no-audit",
 		"ignore-tokens")
 	cli.GroupFlags(cmd, "Single sign-on with OpenID Connect", "oidc-issuer", "oidc-client", "oidc-secret-file",
 		"oidc-url", "oidc-scopes", "oidc-user-claim", "oidc-groups-claim")
 	cli.GroupFlags(cmd, "Single sign-on through a proxy", "people-proxy", "people-user-header",
 		"people-groups-header")
-	cli.GroupFlags(cmd, "Roles for single sign-on", "people-roles", "people-legacy-rules")
+	cli.GroupFlags(cmd, "Roles for single sign-on", "people-roles")
 	cli.GroupFlags(cmd, "Memory and storage", "memory", "cache", "log-store", "snapshot-threshold",
 		"trailing-logs", "state-check-interval")
 	cli.GroupFlags(cmd, "Noisy neighbors", "strict-throttling", "no-giving-way")

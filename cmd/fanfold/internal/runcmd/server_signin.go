@@ -16,7 +16,6 @@ import (
 type signInFlags struct {
 	roles, proxies []string
 	user, groups   string
-	legacyRules    bool
 
 	provider   cluster.SSOProvider
 	secretFile string
@@ -25,8 +24,6 @@ type signInFlags struct {
 func (f *signInFlags) add(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&f.roles, "people-roles", nil, "roles of dashboard users and groups, such as "+
 		"user:ann@example.com=admin,group:eu=operate:eu+eu-test,domain:example.com=read; the first match wins, and * matches everyone")
-	flags.BoolVar(&f.legacyRules, "people-legacy-rules", false,
-		"let a name without user: or group: in --people-roles match both, as in release 0.2 (unsafe)")
 	flags.StringSliceVar(&f.proxies, "people-proxy", nil,
 		"addresses of a trusted authenticating proxy, such as 10.0.0.5 or 10.1.0.0/16")
 	flags.StringVar(&f.user, "people-user-header", "X-Forwarded-User", "header in which the proxy sends the user name")
@@ -53,7 +50,7 @@ func (f *signInFlags) config() (*cluster.SSO, error) {
 		}
 		return nil, nil
 	}
-	p := &cluster.SSO{LegacyRules: f.legacyRules}
+	p := new(cluster.SSO)
 	if f.provider.Issuer != "" {
 		if f.secretFile != "" {
 			secret, err := os.ReadFile(f.secretFile)
