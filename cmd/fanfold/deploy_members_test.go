@@ -6,14 +6,11 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // These tests follow the manual's procedures for changing the members of a deployed cluster.
@@ -73,58 +70,6 @@ func (d *deployment) run(address string, args ...string) (output string, ok bool
 		d.t.Fatal(err)
 	}
 	return string(out), err == nil
-}
-
-func TestDeploy_TheStatefulSetScalesUpDownAndUpAgain(t *testing.T) {
-	if !testrun.Nightly() {
-		t.Skip("takes ten seconds; set FANFOLD_TEST_NIGHTLY")
-	}
-	d, three := newDeployment(t), readStatefulSet(t)
-	five := three
-	five.args = slices.Clone(three.args)
-	peers := slices.IndexFunc(five.args, func(arg string) bool { return strings.HasPrefix(arg, "--peers=") })
-	five.args[peers] += deployValue(t, "../reference/older-forms.md", "`(,fanfold-3=\\S+)`")
-	const first, last = "fanfold-0.fanfold:7400", "fanfold-4.fanfold:7400"
-	var pods []*machine
-	for i := range 5 {
-		pods = append(pods, d.machine(three.volume))
-		pods[i].start(three.pod(i))
-	}
-	d.serves(3, first, "/readyz")
-	pods[3].exits(2, "add it to --peers")
-	pods[4].exits(2, "add it to --peers")
-	scaleUp := func() {
-		pods[3].start(five.pod(3))
-		pods[4].start(five.pod(4))
-		d.serves(5, first+","+last, "/readyz")
-		d.await("five voters", func() bool {
-			status, _ := d.run(first, "cluster", "status")
-			return strings.Count(status, "follower") == 4
-		})
-	}
-	scaleUp()
-
-	pods[4].stop() // scaled down without `cluster remove`
-	pods[3].stop()
-	d.await("doctor's advice", func() bool {
-		report, _ := d.run(first, "doctor")
-		return strings.Contains(report, "fanfold cluster remove fanfold-4") && strings.Contains(report, "3 of 5 voters")
-	})
-	for _, id := range []string{"fanfold-4", "fanfold-3"} {
-		if out, ok := d.run(first, "cluster", "remove", id); !ok {
-			t.Fatal(out)
-		}
-	}
-	d.serves(3, first, "/readyz")
-
-	for i := 3; i < 5; i++ {
-		pods[i].start(five.pod(i))
-		pods[i].exits(76, "delete its volume claim")
-		if err := os.RemoveAll(pods[i].dir); err != nil {
-			t.Fatal(err)
-		}
-	}
-	scaleUp()
 }
 
 // unitArgs returns the unit's arguments for a node of a three-node cluster.

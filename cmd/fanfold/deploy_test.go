@@ -5,18 +5,14 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
-
-	"go.yaml.in/yaml/v3"
 
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
@@ -24,87 +20,13 @@ import (
 // These tests start nodes with the arguments and variables from the files in docs/deploy. Only the
 // addresses and the data directory are replaced.
 
-func TestDeploy_ComposeMakesACluster(t *testing.T) {
-	var file struct {
-		Services map[string]struct {
-			Command, Volumes []string
-			Environment      map[string]string
-		}
-	}
-	if err := yaml.Unmarshal([]byte(deployFile(t, "compose.yaml")), &file); err != nil {
-		t.Fatal(err)
-	}
-	d := newDeployment(t)
-	for _, s := range file.Services {
-		_, volume, _ := strings.Cut(s.Volumes[0], ":")
-		d.start("127.0.0.1", volume, s.Command, s.Environment)
-	}
-	d.serves(3, deployValue(t, "compose.yaml", `get the addresses (\S+)\.`), "/readyz")
-}
-
-// statefulSet is the StatefulSet of kubernetes.yaml.
-type statefulSet struct {
-	name, service, volume string
-	replicas              int
-	args                  []string
-}
-
-// pod returns the host name and the arguments of a pod.
-func (s statefulSet) pod(ordinal int) (host string, args []string) {
-	name := fmt.Sprint(s.name, "-", ordinal)
-	for _, arg := range s.args {
-		args = append(args, strings.ReplaceAll(arg, "$(POD)", name))
-	}
-	return name + "." + s.service, args
-}
-
-func readStatefulSet(t *testing.T) statefulSet {
-	var set struct {
-		Kind     string
-		Metadata struct{ Name string }
-		Spec     struct {
-			Service  string `yaml:"serviceName"`
-			Replicas int
-			Template struct {
-				Spec struct {
-					Containers []struct{ Command, Args []string }
-				}
-			}
-		}
-	}
-	text := deployFile(t, "kubernetes.yaml")
-	for documents := yaml.NewDecoder(strings.NewReader(text)); set.Kind != "StatefulSet"; {
-		if err := documents.Decode(&set); err != nil {
-			t.Fatal(err)
-		}
-	}
-	c := set.Spec.Template.Spec.Containers[0]
-	return statefulSet{
-		name: set.Metadata.Name, service: set.Spec.Service, volume: deployValue(t, "kubernetes.yaml", `mountPath: ([\w/]+)`),
-		replicas: set.Spec.Replicas, args: slices.Concat(c.Command[1:], c.Args),
-	}
-}
-
-func TestDeploy_TheStatefulSetMakesACluster(t *testing.T) {
-	d, set := newDeployment(t), readStatefulSet(t)
-	for i := range set.replicas {
-		host, args := set.pod(i)
-		d.start(host, set.volume, args, nil)
-	}
-	var probes []string
-	for _, kind := range []string{"startup", "liveness", "readiness"} {
-		probes = append(probes, deployValue(t, "kubernetes.yaml", kind+`Probe:.*\n +httpGet: \{path: (\S+), port: api\}`))
-	}
-	d.serves(3, deployValue(t, "kubernetes.yaml", `nodes are (\S+)\.`), probes...)
-}
-
 func TestDeploy_TheImageRunsANode(t *testing.T) {
 	var args []string
 	if err := json.Unmarshal([]byte(deployValue(t, "Containerfile", `\nCMD (.*)`)), &args); err != nil {
 		t.Fatal(err)
 	}
 	d := newDeployment(t)
-	d.start("127.0.0.1", deployValue(t, "Containerfile", `\nVOLUME (.*)`), args, nil)
+	d.start("127.0.0.1", deployValue(t, "Containerfile", `\nVOLUME (.*)`), args)
 	d.serves(1, "127.0.0.1:7400", "/readyz")
 }
 
@@ -116,7 +38,7 @@ func TestDeploy_TheUnitRunsANode(t *testing.T) {
 	}
 	args := unitArguments(t, "fanfold.service", env...)
 	d := newDeployment(t)
-	d.start("127.0.0.1", "/var/lib/"+deployValue(t, "fanfold.service", `\nStateDirectory=(.*)`), args, nil)
+	d.start("127.0.0.1", "/var/lib/"+deployValue(t, "fanfold.service", `\nStateDirectory=(.*)`), args)
 	d.serves(1, "127.0.0.1:7400", "/readyz")
 }
 
@@ -186,7 +108,6 @@ type deployment struct {
 	free  []string
 	here  map[string]string // local addresses, by the address in the file
 	ended chan error
-	kept  string // a volume that exists on this machine, and is used as it is
 }
 
 func newDeployment(t *testing.T) *deployment {
@@ -194,16 +115,11 @@ func newDeployment(t *testing.T) *deployment {
 		t.Skip("starts processes")
 	}
 	t.Parallel()
-	return (&deployment{t: t}).another()
-}
-
-// another returns a deployment with its own ports.
-func (d *deployment) another() *deployment {
 	free, err := child.Ports(10)
 	if err != nil {
-		d.t.Fatal(err)
+		t.Fatal(err)
 	}
-	return &deployment{t: d.t, free: free, here: map[string]string{}, ended: make(chan error, len(free))}
+	return &deployment{t: t, free: free, here: map[string]string{}, ended: make(chan error, len(free))}
 }
 
 // local replaces each address in text with its own loopback port.
@@ -220,7 +136,7 @@ func (d *deployment) local(text string) string {
 }
 
 // start runs the node of a host, on which only the files below volume persist.
-func (d *deployment) start(host, volume string, args []string, env map[string]string) {
+func (d *deployment) start(host, volume string, args []string) {
 	line := strings.Join(args, "=")
 	if !strings.Contains(line, "--data="+volume) {
 		d.t.Fatalf("%q: the data is not in %s", args, volume)
@@ -230,16 +146,10 @@ func (d *deployment) start(host, volume string, args []string, env map[string]st
 			d.t.Fatalf("%q: on all interfaces a node needs %s-advertise", args, flag)
 		}
 	}
-	dir := volume
-	if volume != d.kept {
-		dir = d.t.TempDir()
-	}
+	dir := d.t.TempDir()
 	cmd, own := exec.CommandContext(d.t.Context(), "fanfold"), strings.NewReplacer("0.0.0.0", host, volume, dir)
 	for _, arg := range args {
 		cmd.Args = append(cmd.Args, d.local(own.Replace(arg)))
-	}
-	for name, value := range env {
-		cmd.Env = append(cmd.Environ(), name+"="+d.local(value))
 	}
 	var running sync.WaitGroup
 	running.Go(func() {

@@ -7,13 +7,14 @@
 #   unit        needs Debian's systemd
 #   alerts      needs promtool
 #   package     needs dpkg, and the history of the repository
+#   access      needs Go, and the history of the repository
 #   guide       needs nginx, haproxy, prometheus and openssl
 #   compose     needs conda-forge's docker-compose
 #   kubernetes  needs conda-forge's etcd, kubernetes-server, kubernetes-client and seaweedfs, and openssl
 #   image       needs root, and Debian's buildah and iproute2
 #
-# package, guide, compose and kubernetes test the fanfold on the PATH. The last three also need root
-# or sudo, iproute2 and curl.
+# package, access, guide, compose and kubernetes test the fanfold on the PATH. The last four also need
+# root or sudo, iproute2 and curl.
 #
 # PORT is the first of three on 127.0.0.1 that are free.
 set -euo pipefail
@@ -45,12 +46,12 @@ await() {
 	return 1
 }
 
-# follow_recipes PATTERN runs tests that create network namespaces.
+# follow_recipes PATTERN [FLAG...] runs tests that create network namespaces.
 follow_recipes() {
 	local binary
 	binary="$(realpath "$(command -v fanfold)")"
 	go_test -exec "$(printf "'%s' " "${as_root[@]}")" -tags pebblegozstd,full ./jepsen-lite/internal/deploytest -count 1 -v \
-		-timeout 30m -run "$1" -fanfold "$binary"
+		-timeout 30m -run "$1" -fanfold "$binary" "${@:2}"
 }
 
 # In a root of its own, so that the units of this machine have no say.
@@ -124,12 +125,18 @@ check_package() {
 	[ ! -e "$settings" ]
 }
 
+check_access() {
+	mkdir "$work/previous"
+	git archive 8944f46b | tar -x -C "$work/previous" # release 0.9
+	go build -C "$work/previous" -tags pebblegozstd -buildvcs=false -o "$work/fanfold-0.9" ./cmd/fanfold
+	follow_recipes TestAccess -previous "$work/fanfold-0.9"
+}
+
 check_guide() {
 	follow_recipes TestGuide
 }
 
 check_compose() {
-	silent docker-compose -f docs/deploy/compose.yaml config --quiet
 	silent docker-compose -f docs/deploy/compose-secure.yaml config --quiet
 	follow_recipes TestCompose
 }
@@ -164,13 +171,11 @@ validate_manifests() {
 		--controllers statefulset,disruption,serviceaccount >"$work/controllers.log" 2>&1 &
 	started+=($!)
 	"${kubectl[@]}" label namespace check pod-security.kubernetes.io/{enforce,warn}=restricted
-	"${kubectl[@]}" apply --validate=strict --warnings-as-errors --dry-run=server -f docs/deploy/kubernetes.yaml
-	for file in kubernetes-{restore,secure-restore,secure}.yaml; do
+	for file in kubernetes-secure{-restore,}.yaml; do
 		"${kubectl[@]}" apply --validate=strict --warnings-as-errors -f "docs/deploy/$file"
 	done
-	"${kubectl[@]}" apply --validate=strict --warnings-as-errors -k docs/deploy
-	"${kubectl[@]}" wait --timeout 3m --for 'jsonpath={.status.expectedPods}=3' poddisruptionbudget/fanfold
-	await "${kubectl[@]}" get pod/fanfold-{0,1,2} persistentvolumeclaim/data-fanfold-{0,1,2}
+	"${kubectl[@]}" wait --timeout 3m --for 'jsonpath={.status.expectedPods}=3' poddisruptionbudget/fanfold-secure
+	await "${kubectl[@]}" get pod/fanfold-secure-{0,1,2} persistentvolumeclaim/data-fanfold-secure-{0,1,2}
 	stop
 }
 
@@ -189,7 +194,7 @@ check_image() {
 	root="$("${buildah[@]}" mount "$("${buildah[@]}" from --pull-never localhost/fanfold)")"
 	read -r user command <<<"$("${buildah[@]}" inspect --type image --format \
 		'{{with .OCIv1.Config}}{{.User}}{{range .Entrypoint}} {{.}}{{end}}{{range .Cmd}} {{.}}{{end}}{{end}}' localhost/fanfold)"
-	unshare --net sh -c "ip link set lo up && touch '$work/apart' && exec chroot --userspec '$user' '$root' $command" >"$work/node.log" 2>&1 &
+	FANFOLD_CONFIG_INSECURE=true unshare --net sh -c "ip link set lo up && touch '$work/apart' && exec chroot --userspec '$user' '$root' $command" >"$work/node.log" 2>&1 &
 	started+=($!)
 	await test -e "$work/apart"
 	local inside=(nsenter --net --target "$!" chroot --userspec "$user" "$root" /fanfold)
@@ -199,7 +204,7 @@ check_image() {
 	stop
 }
 
-checks=(unit alerts package guide compose kubernetes image)
+checks=(unit alerts package access guide compose kubernetes image)
 [ $# -gt 0 ] || set -- "${checks[@]}"
 for what; do
 	declare -F "check_$what" >/dev/null || { echo "$what: say one of ${checks[*]}" >&2 && exit 2; }

@@ -1,7 +1,6 @@
 # Three nodes with TLS, authentication and a continuous backup, on one machine. Create the secret
 # first: see "Docker Compose" in README.md.
 #
-# The project and the ports differ from those of compose.yaml, so both clusters can run together.
 name: fanfold-secure
 x-service: &service
   build: {context: ../.., dockerfile: docs/deploy/Containerfile}

@@ -1,7 +1,7 @@
 # Restores the newest backup into the volume of fanfold-secure-0: see "Restoring into volumes" in
 # README.md. Do not run `kubectl delete` on this file, which would delete the restored volume too.
 #
-# The three lines that are commented out are for a backup that kubernetes-backup.yaml has written.
+# The three lines that are commented out are for a backup that was encrypted with --key-file.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

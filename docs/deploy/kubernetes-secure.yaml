@@ -2,7 +2,7 @@
 # create the two Secrets first: see "Kubernetes procedures" in README.md.
 #
 # Clients use fanfold-secure-api:7400, or fanfold-secure-api.NAMESPACE.svc:7400 from other Kubernetes
-# namespaces. No name or label is that of kubernetes.yaml, so both clusters can share a namespace.
+# namespaces.
 apiVersion: v1
 kind: Service
 metadata:
@@ -44,6 +44,8 @@ spec:
   replicas: 3 # to change it, follow "Scaling" in README.md
   # With Delete, scaling to zero would destroy every copy of the data.
   persistentVolumeClaimRetentionPolicy: {whenScaled: Retain, whenDeleted: Retain}
+  # A rolling update ignores the disruption budget, and can delete a pod while another is down.
+  updateStrategy: {type: OnDelete} # rollout.sh replaces the pods
   podManagementPolicy: Parallel # bootstrapping needs all pods
   selector:
     matchLabels: {app: fanfold-secure}

@@ -14,9 +14,8 @@ import (
 
 const (
 	manifest     = "docs/deploy/kubernetes-secure.yaml"
-	restoreJob   = "docs/deploy/kubernetes-secure-restore.yaml"
 	secretsStep  = "fanfold secret create secret"
-	startStep    = "kubectl rollout status"
+	startStep    = "docs/deploy/rollout.sh"
 	deletionStep = "--ignore-not-found"
 	restoreStep  = "kubectl wait"
 	job          = "01MAR6Y3A2DDQHXEYMZ40F4JCB"
@@ -171,39 +170,29 @@ func (s *site) restoreFromAWrongPrefix() {
 	s.sh(fmt.Sprintf(set, "PREFIX") + "; kubectl delete job fanfold-secure-restore")
 }
 
-func TestKubernetes_MigratesFromCertificates(t *testing.T) {
+// A rolling update would delete the last pod while the first is down, and a broken one must not spread.
+func TestKubernetes_ARolloutKeepsTheQuorum(t *testing.T) {
 	s := newKubernetesSite(t)
-	const reference = "reference/older-forms.md"
-	s.sh(s.block(reference, "fanfold tls init"))
-	s.sh("kubectl rollout status statefulset/fanfold")
-	s.prelude += `ff() { kubectl exec fanfold-0 -- /fanfold --tls /tls/fanfold-0 --address fanfold-api:7400 "$@"; }
-`
-	s.await("ff submit --task later --id " + job)
-
-	// An operator may try the new files first. That must not touch the old cluster, nor block the restore.
-	const oldObjects = `kubectl get pods,pvc,services,pdb -o custom-columns=:.metadata.name,:.metadata.uid |
-		grep -v secure | tr -s ' '`
-	before := s.sh(oldObjects)
-	s.sh("sed -i s/PREFIX/trial/ backup.env")
 	s.follow(secretsStep)
 	s.follow(startStep)
-	if after := s.sh(oldObjects); after != before {
-		t.Errorf("the old cluster's objects are\n%s\nwant\n%s", after, before)
+	const pods = "kubectl get pod fanfold-secure-1 fanfold-secure-2 -o custom-columns=:.metadata.uid"
+	before := s.sh(pods)
+	working := s.read(manifest)
+	s.edit(manifest, "- --data=/data/node", "- --no-such-flag")
+	s.sh("kubectl apply -f " + manifest)
+	for range 2 { // the second run starts with a pod that is down
+		if _, err := s.try("TIMEOUT=10 " + startStep); err == nil {
+			t.Fatal("the rollout of a broken revision has succeeded")
+		}
+		if after := s.sh(pods); after != before {
+			t.Fatalf("the other pods are\n%s\nwant\n%s", after, before)
+		}
 	}
-	s.awaitFollowers(2)
-	s.awaitBackup()
 
-	s.sh(s.block(reference, "--replicas=0"))
-	s.follow(deletionStep)
-	s.sh("kubectl delete secret fanfold-secure{,-backup}; rm secret; sed -i s/trial/PREFIX/ backup.env")
-	s.follow(secretsStep)
-	s.edit(restoreJob, "#- ", "- ")
-	s.sh("fanfold backup verify s3://bucket/PREFIX/ --key-file backup.key")
-	s.follow(deletionStep)
-	s.follow(restoreStep)
+	s.write(manifest, working)
+	s.edit(manifest, "- --data=/data/node", "- --data=/data/node\n            - --log=info")
 	s.follow(startStep)
-	s.startApplication()
-	s.sh("ff job show " + job)
-	s.awaitBackup()
-	s.sh("kubectl get pvc data-fanfold-{0,1,2}")
+	s.sh(`[ "$(kubectl get pod -l app=fanfold-secure -o yaml | grep -c -e '- --log=info')" = 3 ]`)
+	s.prelude += s.find(s.block("deploy/README.md", "token create"), `(ff\(\).*\n)`)
+	s.awaitFollowers(2)
 }
