@@ -186,7 +186,7 @@ func TestAccess_NoSlipOpensANode(t *testing.T) {
 		s.wantRefusal("a", image, "adopting-a-secret")
 		s.sh("rm -r data-a") // nothing is left that could remember the tokens
 		s.run("a", image+" --insecure")
-		s.await("curl -fsS http://10.0.0.1:7400/v1/jobs")
+		s.await("curl -fsS http://10.0.0.1:7400/metrics")
 		s.sh(ff + " doctor | grep 'whoever can connect may do everything'")
 	})
 }
