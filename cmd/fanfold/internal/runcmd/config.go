@@ -17,6 +17,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/dag/wording"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 // Every server flag can also be set by an environment variable or in a configuration file:
@@ -174,10 +175,10 @@ func ReadSettings(path string) (all []Setting, err error) {
 	return all, nil
 }
 
-// settingNames returns the names of the visible flags, except --help.
+// settingNames returns the names of the flags that a file or a variable can set.
 func settingNames(flags *pflag.FlagSet) (names []string) {
 	flags.VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden && f.Name != "help" {
+		if f.Name != child.ParentFlag && f.Name != "help" {
 			names = append(names, f.Name)
 		}
 	})

@@ -120,6 +120,7 @@ func serverCmd(a *cli.App) *cobra.Command {
 		"initial members of a new cluster, as ID=RAFT/API, or '' for a single node")
 	flags.BoolVar(&config.WaitForPeers, "wait-for-peers", true,
 		"bootstrap only when every node in --peers responds and has no data")
+	_ = flags.MarkHidden("wait-for-peers") // units and files for release 0.9 have it
 	flags.StringVar(&join, "join", "", "API addresses of an existing cluster to join")
 	userinput.CountVar(flags, &config.TrailingLogs, "trailing-logs", 0, "omit the flag for the default of 20480",
 		"number of log entries to keep for lagging followers (default 20480)")
@@ -158,7 +159,6 @@ func serverCmd(a *cli.App) *cobra.Command {
 	flags.String(configFlag, "", "YAML configuration file, keyed by flag name (or FANFOLD_CONFIG); variables such "+
 		"as FANFOLD_CONFIG_ID set single flags")
 	names = settingNames(flags)
-	_ = flags.MarkHidden("wait-for-peers") // still a setting: units and files for release 0.9 have it
 	groupServerFlags(cmd)
 	return cmd
 }
