@@ -61,7 +61,8 @@ func (n *Node) bootstrapOrJoin(ctx context.Context) error {
 		if n.mayBootstrap(poll) {
 			if len(poll.absent) > 0 {
 				n.logger.Warn("bootstrapping a new, empty cluster without some peers; if they have data, stop this "+
-					"node now. Without --wait-for-peers=false, it would have waited", "absent", poll.absent, "error", poll.silence)
+					"node now. Without --wait-for-peers=false, it would have waited",
+					"absent", poll.absent, "error", poll.silence)
 			}
 			return nil
 		}

@@ -293,7 +293,8 @@ func TestBootstrap_ByAMajorityWarnsAboutTheAbsent(t *testing.T) {
 		w.leader("n1", "n2")
 		w.stop("n1")
 		w.stop("n2")
-		if text := log.String(); !strings.Contains(text, "it would have waited") || !strings.Contains(text, "absent=[n3]") {
+		text := log.String()
+		if !strings.Contains(text, "it would have waited") || !strings.Contains(text, "absent=[n3]") {
 			t.Errorf("no warning in:\n%s", text)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // allInterfaces is a listener on loopback that claims to be on the network.
@@ -84,9 +85,14 @@ func TestOpen_AMemberKeepsItsProtection(t *testing.T) {
 		mustSucceed(t, err)
 		if step.runs {
 			go n.Run(t.Context()) // Close waits for it
-			for id := n.currentIdentity(); id.Cluster == "" || id.Secret != c.hasSecret() || id.TLS != (c.Certificates != ""); {
-				sleep(nil, adoptionCheckInterval/10)
-				id = n.currentIdentity()
+			remembers := func() bool {
+				id := n.currentIdentity()
+				return id.Cluster != "" && id.Secret == c.hasSecret() && id.TLS == (c.Certificates != "")
+			}
+			for end := time.Now().Add(time.Minute); !remembers(); time.Sleep(5 * time.Millisecond) {
+				if time.Now().After(end) {
+					t.Fatalf("step %d: the node has recorded %+v", i, n.currentIdentity())
+				}
 			}
 		}
 		mustSucceed(t, n.Close())

@@ -137,7 +137,8 @@ func serverCmd(a *cli.App) *cobra.Command {
 		"private networks that webhooks may be delivered to, in CIDR notation")
 	flags.StringVar(&config.Certificates, "tls", "",
 		"directory of this node's certificates (see fanfold tls init); enables mutual TLS on both ports")
-	flags.BoolVar(&config.AnyClient, "any-client", false, "with --tls, accept clients that have a token but no certificate")
+	flags.BoolVar(&config.AnyClient, "any-client", false,
+		"with --tls, accept clients that have a token but no certificate")
 	flags.BoolVar(&config.Insecure, "insecure", false,
 		"listen beyond loopback without --secret-file or --tls; tokens are still enforced, if there are any")
 	flags.StringSliceVar(&config.BrowserHosts, "browser-hosts", nil,
