@@ -269,6 +269,7 @@ func (a *accessTable) restore(leader string) {
 	if _, err := to.Run(strings.NewReader(snapshot)); err != nil {
 		a.t.Fatalf("restore a backup with status %d: %v", status, err)
 	}
+	mustResume(a.t, to.DataDir)
 	a.start("copy", func(c *Config) {
 		c.Peers = nil
 		c.DataDir = to.DataDir

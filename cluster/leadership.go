@@ -110,6 +110,9 @@ func (i *instance) serve(ctx context.Context, term uint64) error {
 	if err := e.CheckUpgraded(); err != nil {
 		n.logger.Warn("no jobs run until the upgrade is finished", "cause", err)
 	}
+	if err := e.CheckResumed(); err != nil {
+		n.logger.Warn("no jobs run until the cluster is resumed", "cause", err)
+	}
 	return e.Run(ctx)
 }
 
@@ -123,8 +126,13 @@ func (i *instance) runDuties(ctx context.Context, e *engine.Engine) {
 		return
 	}
 	n := i.node
-	defer i.startDeliveries(ctx, e)()
 	defer spawn(ctx, func(ctx context.Context) { bulk.Run(ctx, e, n.replica.Machine(), n.clock, n.logger) })()
+	select {
+	case <-e.Resumed(): // until then, only an operator's new bulk operations run
+	case <-ctx.Done():
+		return
+	}
+	defer i.startDeliveries(ctx, e)()
 	defer i.startZoneUpdater(ctx, e)()
 	<-ctx.Done()
 }

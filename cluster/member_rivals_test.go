@@ -30,6 +30,7 @@ func (w *wiredWorld) restoreAlone(id, snapshot string) *testNode {
 	if _, err := to.Run(strings.NewReader(snapshot)); err != nil {
 		w.t.Fatal(err)
 	}
+	mustResume(w.t, to.DataDir)
 	w.t.Cleanup(func() { w.stop(id) }) // before its directory is removed
 	return w.start(id, func(c *Config) {
 		c.DataDir = to.DataDir

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/offline"
 	"github.com/fanfold/fanfold/fsm"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // The entry points of internal/offline, which documents the details.
@@ -63,7 +64,19 @@ func SnapshotOfDisk(
 	return offline.SnapshotOfDisk(ctx, dataDir, scratch, logger, to)
 }
 
-// Restore restores a backup: it creates the data directories of a new cluster from a snapshot.
+// ErrSeveralMembers is returned by ResumeStopped for a node that is not its cluster's only member.
+var ErrSeveralMembers = offline.ErrSeveralMembers
+
+// ResumeStopped ends the pause of a restored node that is stopped, and is its cluster's only member.
+// It first calls confirm with what the node will then do, and changes nothing if that fails.
+func ResumeStopped(
+	ctx context.Context, dataDir string, logger *slog.Logger, confirm func(*apiv1.ResumeClusterResponse) error,
+) error {
+	return offline.Resume(ctx, dataDir, logger, confirm)
+}
+
+// Restore restores a backup: it creates the data directories of a new cluster from a snapshot. That
+// cluster starts paused.
 type Restore struct {
 	NodeID  string // as Config.NodeID
 	DataDir string // must be missing, empty, or left by an unfinished restore

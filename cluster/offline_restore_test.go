@@ -13,6 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/fsm"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 func snapshotOfNewCluster(t *testing.T) []byte {
@@ -28,6 +29,14 @@ func snapshotOfNewCluster(t *testing.T) []byte {
 		t.Fatal(err)
 	}
 	return snapshot.Bytes()
+}
+
+func mustResume(t testing.TB, dir string) {
+	t.Helper()
+	confirm := func(*apiv1.ResumeClusterResponse) error { return nil }
+	if err := ResumeStopped(t.Context(), dir, testLogger(), confirm); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestRefound_IsFinishedOrVisiblyUnfinished(t *testing.T) {

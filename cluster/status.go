@@ -30,6 +30,7 @@ func (n *Node) Status() Status {
 		s.AbsentFounders = *absent
 	}
 	s.Disk = n.diskStatus()
+	s.RestorePaused = n.replica.Machine().RestorePaused()
 	s.Restorable = n.restorable.Report(n.now())
 	s.CertificateExpires, s.SnapshotTooLarge = n.secure.Expires(), n.replica.SnapshotTooLarge.Load()
 	s.Load.Streams, s.Load.MaxStreams, s.Load.RejectedStreams = n.streams.Usage()

@@ -134,8 +134,10 @@ type Engine struct {
 	created     time.Time // origin of mono
 
 	versionAtStart uint32        // the cluster's version when the engine was created
-	suspended      atomic.Bool   // see MinVersion; only the loop clears it
-	upgraded       chan struct{} // closed when suspended is not set
+	outdated       atomic.Bool   // see MinVersion; only the loop clears it
+	upgraded       chan struct{} // closed when outdated is not set
+	paused         atomic.Bool   // see restore_pause.go; only the loop clears it
+	resumed        chan struct{} // closed when paused is not set
 
 	webhooks chan struct{} // capacity 1: a delivery is due
 	bulks    chan struct{} // capacity 1: a bulk operation has started
@@ -154,7 +156,7 @@ type Engine struct {
 	timer     *time.Timer     // the next liveness check or deadline
 	reliable  <-chan struct{} // the latest result of Config.Reliable
 	due       dueTimes
-	frozen    stamp // the times of every entry while the engine is suspended
+	frozen    stamp // the times of every entry below MinVersion
 	sessions  sessions
 	watched   registry
 	reads     reads
@@ -189,11 +191,17 @@ func New(cfg Config) (*Engine, error) {
 
 		versionAtStart: cfg.Machine.Version(),
 		upgraded:       make(chan struct{}),
+		resumed:        make(chan struct{}),
 	}
 	if e.versionAtStart < MinVersion {
-		e.suspended.Store(true)
+		e.outdated.Store(true)
 	} else {
 		close(e.upgraded)
+	}
+	if cfg.Machine.RestorePaused() {
+		e.paused.Store(true)
+	} else {
+		close(e.resumed)
 	}
 	return e, nil
 }
@@ -287,7 +295,7 @@ func (e *Engine) receive() {
 // untilNext returns how long the loop may sleep if nothing happens.
 func (e *Engine) untilNext() time.Duration {
 	now, _ := e.cfg.Time.micros(e.cfg.Machine.TwoTimes())
-	if e.suspended.Load() {
+	if e.suspended() {
 		return clockEvery // nothing falls due
 	}
 	e.reliable = e.cfg.Reliable()
@@ -305,7 +313,7 @@ func (e *Engine) untilNext() time.Duration {
 // due.
 func (e *Engine) checkLiveness() {
 	now := e.mono()
-	if len(e.sessions.byID) > 0 && e.sessions.untilCheck(now) == 0 && !e.suspended.Load() {
+	if len(e.sessions.byID) > 0 && e.sessions.untilCheck(now) == 0 && !e.suspended() {
 		gap := now - e.sessions.lastCheck
 		e.checkSessions(now)
 		e.timeOutAttempts(now, gap)

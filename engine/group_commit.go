@@ -194,7 +194,7 @@ func (e *Engine) settle(o outcome) error {
 		return e.failed(o)
 	}
 	o.en.outcome = &o
-	if err := e.resumeIfUpgraded(); err != nil { // before the caller of FinishUpgrade is answered
+	if err := e.endSuspension(); err != nil { // before the caller of FinishUpgrade or ResumeCluster is answered
 		return err
 	}
 	for len(e.inFlight) > 0 && e.inFlight[0].outcome != nil {

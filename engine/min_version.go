@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm"
@@ -27,23 +28,23 @@ const MinVersion = 11
 // so applications and workers can stay up while the cluster waits for its operator.
 const codeNoLeader = "NO_LEADER"
 
-// upgradeRetryMS is the retry hint of a suspended engine.
-const upgradeRetryMS = 1000
+// suspendedRetryMS is the retry hint of a suspended engine.
+const suspendedRetryMS = 1000
 
-// CheckUpgraded returns a temporary *fsm.Refusal that says what to do if the engine is suspended
-// (see MinVersion), and nil otherwise.
+// CheckUpgraded returns a temporary *fsm.Refusal that says what to do if the cluster is below
+// MinVersion, and nil otherwise.
 func (e *Engine) CheckUpgraded() error {
-	if !e.suspended.Load() {
+	if !e.outdated.Load() {
 		return nil
 	}
 	return &fsm.Refusal{
-		Code: codeNoLeader, Subcode: subcode.UpgradeUnfinished, RetryAfterMS: upgradeRetryMS,
+		Code: codeNoLeader, Subcode: subcode.UpgradeUnfinished, RetryAfterMS: suspendedRetryMS,
 		Message: fmt.Sprintf("the cluster is at version %d, and this release serves only reads and backups "+
 			"below version %d: run `fanfold cluster upgrade finish`", e.versionAtStart, MinVersion),
 	}
 }
 
-// Upgraded returns a channel that is closed once the engine is not suspended.
+// Upgraded returns a channel that is closed once the cluster has reached MinVersion.
 func (e *Engine) Upgraded() <-chan struct{} { return e.upgraded }
 
 // allowedWhileSuspended reports whether a command may be proposed below MinVersion. None of these
@@ -53,7 +54,7 @@ func allowedWhileSuspended(c *fsmpb.Command) bool {
 	switch c.Kind.(type) {
 	case *fsmpb.Command_FinishUpgrade, *fsmpb.Command_SetToken, *fsmpb.Command_DeleteToken,
 		*fsmpb.Command_SetNodeRemoved, *fsmpb.Command_Note, *fsmpb.Command_HashState,
-		*fsmpb.Command_DetachSessions:
+		*fsmpb.Command_DetachSessions, *fsmpb.Command_ResumeCluster:
 		return true
 	}
 	return c.GetSetDiskPause().GetPaused() // ending the pause would fire the timers that it has held
@@ -63,6 +64,9 @@ func allowedWhileSuspended(c *fsmpb.Command) bool {
 // cluster's version does not have yet, because a node that runs an older binary stops at a command
 // that it does not know. A field that was added to a command later is for its proposer to check.
 func (e *Engine) checkVersion(cmds []*fsmpb.Command) error {
+	if pause := e.CheckResumed(); pause != nil && slices.ContainsFunc(cmds, bringsWork) {
+		return pause
+	}
 	suspension := e.CheckUpgraded() // first, or an upgrade in between would cause a final rejection
 	version := e.cfg.Machine.Version()
 	if version >= fsm.Version && suspension == nil { // the usual case costs no lookup
@@ -84,15 +88,26 @@ func (e *Engine) checkVersion(cmds []*fsmpb.Command) error {
 	return nil
 }
 
-// resumeIfUpgraded ends the suspension once the upgrade is finished. It starts over as a new term
-// does, so that the suspension counts as downtime and not as the workers' silence.
-func (e *Engine) resumeIfUpgraded() error {
-	if !e.suspended.Load() || e.cfg.Machine.Version() < MinVersion {
+// suspended reports whether the cluster is below MinVersion, or paused after a restore.
+func (e *Engine) suspended() bool { return e.outdated.Load() || e.paused.Load() }
+
+// endSuspension notices that the upgrade is finished or the cluster resumed. After the last of the
+// two, it starts over as a new term does, so that the suspension counts as downtime and not as the
+// workers' silence.
+func (e *Engine) endSuspension() error {
+	if !e.suspended() {
+		return nil
+	}
+	if e.cfg.Machine.Version() >= MinVersion && e.outdated.Swap(false) {
+		close(e.upgraded)
+	}
+	if !e.cfg.Machine.RestorePaused() && e.paused.Swap(false) {
+		close(e.resumed)
+	}
+	if e.suspended() {
 		return nil
 	}
 	v := e.cfg.Machine.View()
 	defer v.Close()
-	e.suspended.Store(false)
-	close(e.upgraded)
 	return e.takeOver(v)
 }

@@ -41,7 +41,7 @@ type Welcome struct {
 // another namespace, worker, queues or tasks. The caller reads the stream by Ready and Take, and
 // must Detach or Abandon it at the end.
 func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, error) {
-	if err := e.CheckUpgraded(); err != nil { // resuming a session needs no command
+	if err := e.CheckRunning(); err != nil { // resuming a session needs no command
 		return nil, Welcome{}, err
 	}
 	s := &Stream{
@@ -101,7 +101,7 @@ func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, err
 // OpenSender returns a stream for one request of a polling worker. It carries reports and their
 // acknowledgments, but no grants: those stay with the session's poll. It needs no Detach.
 func (e *Engine) OpenSender(ctx context.Context, session uint64) (*Stream, error) {
-	if err := e.CheckUpgraded(); err != nil {
+	if err := e.CheckRunning(); err != nil {
 		return nil, err
 	}
 	s := &Stream{e: e, ready: make(chan struct{}, 1), sendOnly: true}

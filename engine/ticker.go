@@ -14,7 +14,7 @@ type stamp struct {
 }
 
 func (e *Engine) stamp() (s stamp) {
-	if e.suspended.Load() {
+	if e.outdated.Load() {
 		return e.frozen
 	}
 	s.twoTimes = e.cfg.Machine.TwoTimes()
@@ -74,7 +74,7 @@ func (d *dueTimes) stamped(now stamp) {
 
 // wantsTick reports whether an entry is needed now even if it is empty.
 func (e *Engine) wantsTick(now stamp) bool {
-	if e.suspended.Load() {
+	if e.suspended() {
 		// Raft starts a term with entries that no state machine sees. Until one follows that it
 		// does see, every node takes itself for stuck, and rejects backups.
 		return e.proposed == 0

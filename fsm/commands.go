@@ -74,6 +74,8 @@ var commands = []command{
 	row(inOrder, (*fsmpb.Command).GetFinishUpgrade, manage.FinishUpgrade),
 	row(inOrder, (*fsmpb.Command).GetHashState, manage.HashState),
 	row(inOrder, (*fsmpb.Command).GetSetDiskPause, manage.SetDiskPause).since(meta.VersionDiskPause),
+	// Proposed only during the pause after a restore, and no earlier release opens such a state.
+	row(inOrder, (*fsmpb.Command).GetResumeCluster, manage.ResumeCluster).since(meta.Version1),
 	row(inOrder, (*fsmpb.Command).GetSetNodeRemoved, tokens.SetNodeRemoved).since(meta.VersionRemovedNodes),
 
 	// Queues, limits and quotas.

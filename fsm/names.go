@@ -383,6 +383,11 @@ func FinishUpgrade(version uint32) *fsmpb.Command {
 	return kernel.FinishUpgrade(version)
 }
 
+// ResumeCluster returns the command that ends the pause of a restored cluster.
+func ResumeCluster() *fsmpb.Command {
+	return &fsmpb.Command{Kind: &fsmpb.Command_ResumeCluster{ResumeCluster: &fsmpb.ResumeCluster{}}}
+}
+
 // EachGrant expands lease ranges (Grant.Items) into one grant per lease.
 func EachGrant(grants []Grant) []Grant {
 	return txn.EachGrant(grants)

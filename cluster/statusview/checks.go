@@ -35,7 +35,8 @@ func NodeChecks(s *apiv1.ClusterStatusResponse) []Check {
 // ClusterChecks checks the cluster as one node sees it. It skips the members in foreign, which
 // belong to another cluster.
 func ClusterChecks(s *apiv1.ClusterStatusResponse, foreign []string) []Check {
-	return slices.Concat(intake(s), members(s, foreign), protection(s), incidents(s), sharedLimits(s), expiry(s))
+	return slices.Concat(restorePause(s), intake(s), members(s, foreign), protection(s), incidents(s),
+		sharedLimits(s), expiry(s))
 }
 
 // ClusterProblemCode is the code of the problems that checks find.

@@ -90,6 +90,8 @@ func TestDeploy_KubernetesBacksUpAndRestoresWithTLS(t *testing.T) {
 	restored.await("three voters",
 		func() bool { return strings.Count(succeeds(restored, "cluster", "status"), " follower ") == 2 })
 	succeeds(restored, "job", "show", job)
+	succeeds(restored, "cluster", "resume", "--yes")
+	succeeds(restored, "submit", "--task", "t")
 }
 
 func TestDeploy_TheBackupUnitBacksUp(t *testing.T) {

@@ -136,6 +136,12 @@ func repairRows() []foreignRow {
 		act:     steps(inProcess("restore $DIR/b/ --id n1 --data $DIR/data").toEnd),
 		refusal: "not empty",
 	}, {
+		name:    "resume a restored directory",
+		covers:  []string{"cluster resume --data"},
+		before:  steps(backUp, inProcess("restore $DIR/b/ --id n1 --data $DIR/data").toEnd),
+		foreign: below("data", "notes.txt"),
+		act:     steps(inProcess("cluster resume --data $DIR/data --yes").toEnd),
+	}, {
 		name:   "restore and verify with files",
 		covers: []string{"restore ARGUMENT", "restore --files", "backup verify ARGUMENT", "backup verify --scratch"},
 		before: steps(

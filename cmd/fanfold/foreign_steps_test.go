@@ -486,6 +486,7 @@ func restoredCopy(p *plot) error {
 	original := submit(client)
 	p.must(inProcess("backup $DIR/drill.backup --address $NODE").toEnd(p))
 	p.must(inProcess("restore $DIR/drill.backup --id n1 --data $DIR/copy").toEnd(p))
+	p.must(inProcess("cluster resume --data $DIR/copy --yes").toEnd(p))
 	defer p.work(client, countLines)()
 	_, err := original.Await(p.ctx)
 	p.finish = func(p *plot) error {

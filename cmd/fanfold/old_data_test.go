@@ -97,6 +97,9 @@ func TestOldData_CommandsSayHowToFinishTheUpgrade(t *testing.T) {
 		},
 		{command: "cluster upgrade finish", output: "the cluster is at version"},
 		{command: "namespace set shop --jobs 10"},
+		{command: "submit --task t", code: exit.Conflict, output: "is paused"},
+		{command: "cluster resume --yes", output: "is resumed"},
+		{command: "submit --task t"},
 	} {
 		var output strings.Builder
 		code := run(t.Context(), append(strings.Fields(step.command), "--address", address), nil, &output, &output)

@@ -40,6 +40,9 @@ const (
 	// NO_LEADER: the cluster's version is too old for its nodes, until an operator raises it.
 	UpgradeUnfinished = "UPGRADE_UNFINISHED"
 
+	// NO_LEADER: the cluster was restored from a backup, and waits for an operator to resume it.
+	ClusterPaused = "CLUSTER_PAUSED"
+
 	// OVERLOADED
 	DiskFull = "DISK_FULL"
 

@@ -81,6 +81,13 @@ groups:
         annotations:
           summary: 'The cluster {{ $labels.job }} rejects new jobs because its disks are nearly full.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldjobsrejected
+      - alert: FanfoldRestorePaused
+        expr: max by (job) (fanfold_restore_paused) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The cluster {{ $labels.job }} was restored from a backup, and runs no jobs until it is resumed.'
+          runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldrestorepaused
       - alert: FanfoldCallersRejected
         expr: rate(fanfold_node_streams_rejected_total[5m]) > 0 or rate(fanfold_node_memory_shed_requests_total[5m]) > 0
         for: 10m

@@ -99,6 +99,16 @@ tests:
         eval_time: 1h
         exp_samples:
           - {labels: '{alertname="FanfoldJobsRejected"}', value: 1}
+  - name: a restored cluster that nobody has resumed
+    interval: 1m
+    input_series:
+      - {series: 'fanfold_node_info{job="f", instance="n1"}', values: 1x60}
+      - {series: 'fanfold_restore_paused{job="f", instance="n1"}', values: 1x60}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="FanfoldRestorePaused"}', value: 1}
   - name: too many workers on one node, and too little memory on another
     interval: 1m
     input_series:

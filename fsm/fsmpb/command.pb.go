@@ -436,6 +436,7 @@ type Command struct {
 	//	*Command_DeleteNamespace
 	//	*Command_PurgeReplies
 	//	*Command_DeleteWorkflow
+	//	*Command_ResumeCluster
 	//	*Command_SendSignal
 	//	*Command_CreateLink
 	//	*Command_UseLink
@@ -1066,6 +1067,15 @@ func (x *Command) GetDeleteWorkflow() *DeleteWorkflow {
 	return nil
 }
 
+func (x *Command) GetResumeCluster() *ResumeCluster {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ResumeCluster); ok {
+			return x.ResumeCluster
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetSendSignal() *SendSignal {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_SendSignal); ok {
@@ -1425,6 +1435,11 @@ type Command_DeleteWorkflow struct {
 	DeleteWorkflow *DeleteWorkflow `protobuf:"bytes,67,opt,name=delete_workflow,json=deleteWorkflow,proto3,oneof"` // an operator; since version 8
 }
 
+type Command_ResumeCluster struct {
+	// Restores: 68.
+	ResumeCluster *ResumeCluster `protobuf:"bytes,68,opt,name=resume_cluster,json=resumeCluster,proto3,oneof"` // an operator, at any version, but only while the cluster is paused
+}
+
 type Command_SendSignal struct {
 	// Signals: 70-74.
 	SendSignal *SendSignal `protobuf:"bytes,70,opt,name=send_signal,json=sendSignal,proto3,oneof"` // a client; since version 3
@@ -1591,6 +1606,8 @@ func (*Command_DeleteNamespace) isCommand_Kind() {}
 func (*Command_PurgeReplies) isCommand_Kind() {}
 
 func (*Command_DeleteWorkflow) isCommand_Kind() {}
+
+func (*Command_ResumeCluster) isCommand_Kind() {}
 
 func (*Command_SendSignal) isCommand_Kind() {}
 
@@ -6080,6 +6097,43 @@ func (x *FinishUpgrade) GetVersion() uint32 {
 	return 0
 }
 
+// ResumeCluster ends the pause with which a restored cluster starts.
+type ResumeCluster struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumeCluster) Reset() {
+	*x = ResumeCluster{}
+	mi := &file_fsmpb_command_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumeCluster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumeCluster) ProtoMessage() {}
+
+func (x *ResumeCluster) ProtoReflect() protoreflect.Message {
+	mi := &file_fsmpb_command_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumeCluster.ProtoReflect.Descriptor instead.
+func (*ResumeCluster) Descriptor() ([]byte, []int) {
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{61}
+}
+
 // SetDiskPause starts or ends the disk pause, during which the cluster dispatches no task and
 // starts no child job or scheduled run.
 type SetDiskPause struct {
@@ -6091,7 +6145,7 @@ type SetDiskPause struct {
 
 func (x *SetDiskPause) Reset() {
 	*x = SetDiskPause{}
-	mi := &file_fsmpb_command_proto_msgTypes[61]
+	mi := &file_fsmpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6103,7 +6157,7 @@ func (x *SetDiskPause) String() string {
 func (*SetDiskPause) ProtoMessage() {}
 
 func (x *SetDiskPause) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[61]
+	mi := &file_fsmpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6116,7 +6170,7 @@ func (x *SetDiskPause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDiskPause.ProtoReflect.Descriptor instead.
 func (*SetDiskPause) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{61}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SetDiskPause) GetPaused() bool {
@@ -6148,7 +6202,7 @@ type SetQueue struct {
 
 func (x *SetQueue) Reset() {
 	*x = SetQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[62]
+	mi := &file_fsmpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6160,7 +6214,7 @@ func (x *SetQueue) String() string {
 func (*SetQueue) ProtoMessage() {}
 
 func (x *SetQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[62]
+	mi := &file_fsmpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6173,7 +6227,7 @@ func (x *SetQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueue.ProtoReflect.Descriptor instead.
 func (*SetQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{62}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SetQueue) GetNamespace() string {
@@ -6264,7 +6318,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_fsmpb_command_proto_msgTypes[63]
+	mi := &file_fsmpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6276,7 +6330,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[63]
+	mi := &file_fsmpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6289,7 +6343,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{63}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Limit) GetNamespace() string {
@@ -6366,7 +6420,7 @@ type SetLimit struct {
 
 func (x *SetLimit) Reset() {
 	*x = SetLimit{}
-	mi := &file_fsmpb_command_proto_msgTypes[64]
+	mi := &file_fsmpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6378,7 +6432,7 @@ func (x *SetLimit) String() string {
 func (*SetLimit) ProtoMessage() {}
 
 func (x *SetLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[64]
+	mi := &file_fsmpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6391,7 +6445,7 @@ func (x *SetLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimit.ProtoReflect.Descriptor instead.
 func (*SetLimit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{64}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SetLimit) GetLimit() *Limit {
@@ -6411,7 +6465,7 @@ type DeleteLimit struct {
 
 func (x *DeleteLimit) Reset() {
 	*x = DeleteLimit{}
-	mi := &file_fsmpb_command_proto_msgTypes[65]
+	mi := &file_fsmpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6423,7 +6477,7 @@ func (x *DeleteLimit) String() string {
 func (*DeleteLimit) ProtoMessage() {}
 
 func (x *DeleteLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[65]
+	mi := &file_fsmpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6436,7 +6490,7 @@ func (x *DeleteLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLimit.ProtoReflect.Descriptor instead.
 func (*DeleteLimit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{65}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeleteLimit) GetLimit() *Limit {
@@ -6463,7 +6517,7 @@ type SaveTask struct {
 
 func (x *SaveTask) Reset() {
 	*x = SaveTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[66]
+	mi := &file_fsmpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6475,7 +6529,7 @@ func (x *SaveTask) String() string {
 func (*SaveTask) ProtoMessage() {}
 
 func (x *SaveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[66]
+	mi := &file_fsmpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6488,7 +6542,7 @@ func (x *SaveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveTask.ProtoReflect.Descriptor instead.
 func (*SaveTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{66}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *SaveTask) GetSession() uint64 {
@@ -6581,7 +6635,7 @@ type WriteJournal struct {
 
 func (x *WriteJournal) Reset() {
 	*x = WriteJournal{}
-	mi := &file_fsmpb_command_proto_msgTypes[67]
+	mi := &file_fsmpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6593,7 +6647,7 @@ func (x *WriteJournal) String() string {
 func (*WriteJournal) ProtoMessage() {}
 
 func (x *WriteJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[67]
+	mi := &file_fsmpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6606,7 +6660,7 @@ func (x *WriteJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteJournal.ProtoReflect.Descriptor instead.
 func (*WriteJournal) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{67}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *WriteJournal) GetSession() uint64 {
@@ -6791,7 +6845,7 @@ type JournalRecord struct {
 
 func (x *JournalRecord) Reset() {
 	*x = JournalRecord{}
-	mi := &file_fsmpb_command_proto_msgTypes[68]
+	mi := &file_fsmpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6803,7 +6857,7 @@ func (x *JournalRecord) String() string {
 func (*JournalRecord) ProtoMessage() {}
 
 func (x *JournalRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[68]
+	mi := &file_fsmpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6816,7 +6870,7 @@ func (x *JournalRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalRecord.ProtoReflect.Descriptor instead.
 func (*JournalRecord) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{68}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *JournalRecord) GetKind() uint32 {
@@ -6964,7 +7018,7 @@ type JournalCut struct {
 
 func (x *JournalCut) Reset() {
 	*x = JournalCut{}
-	mi := &file_fsmpb_command_proto_msgTypes[69]
+	mi := &file_fsmpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6976,7 +7030,7 @@ func (x *JournalCut) String() string {
 func (*JournalCut) ProtoMessage() {}
 
 func (x *JournalCut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[69]
+	mi := &file_fsmpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6989,7 +7043,7 @@ func (x *JournalCut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalCut.ProtoReflect.Descriptor instead.
 func (*JournalCut) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{69}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *JournalCut) GetStep() string {
@@ -7023,7 +7077,7 @@ type JournalCase struct {
 
 func (x *JournalCase) Reset() {
 	*x = JournalCase{}
-	mi := &file_fsmpb_command_proto_msgTypes[70]
+	mi := &file_fsmpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7035,7 +7089,7 @@ func (x *JournalCase) String() string {
 func (*JournalCase) ProtoMessage() {}
 
 func (x *JournalCase) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[70]
+	mi := &file_fsmpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7048,7 +7102,7 @@ func (x *JournalCase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalCase.ProtoReflect.Descriptor instead.
 func (*JournalCase) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{70}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *JournalCase) GetEntry() uint64 {
@@ -7076,7 +7130,7 @@ type LogTask struct {
 
 func (x *LogTask) Reset() {
 	*x = LogTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[71]
+	mi := &file_fsmpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7088,7 +7142,7 @@ func (x *LogTask) String() string {
 func (*LogTask) ProtoMessage() {}
 
 func (x *LogTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[71]
+	mi := &file_fsmpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7101,7 +7155,7 @@ func (x *LogTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogTask.ProtoReflect.Descriptor instead.
 func (*LogTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{71}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *LogTask) GetSession() uint64 {
@@ -7130,7 +7184,7 @@ type TaskLines struct {
 
 func (x *TaskLines) Reset() {
 	*x = TaskLines{}
-	mi := &file_fsmpb_command_proto_msgTypes[72]
+	mi := &file_fsmpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7142,7 +7196,7 @@ func (x *TaskLines) String() string {
 func (*TaskLines) ProtoMessage() {}
 
 func (x *TaskLines) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[72]
+	mi := &file_fsmpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7155,7 +7209,7 @@ func (x *TaskLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLines.ProtoReflect.Descriptor instead.
 func (*TaskLines) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{72}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *TaskLines) GetFence() *Fence {
@@ -7197,7 +7251,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_fsmpb_command_proto_msgTypes[73]
+	mi := &file_fsmpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7209,7 +7263,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[73]
+	mi := &file_fsmpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7222,7 +7276,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{73}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *LogLine) GetTimeMs() int64 {
@@ -7263,7 +7317,7 @@ type ReceiveWebhook struct {
 
 func (x *ReceiveWebhook) Reset() {
 	*x = ReceiveWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[74]
+	mi := &file_fsmpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7275,7 +7329,7 @@ func (x *ReceiveWebhook) String() string {
 func (*ReceiveWebhook) ProtoMessage() {}
 
 func (x *ReceiveWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[74]
+	mi := &file_fsmpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7288,7 +7342,7 @@ func (x *ReceiveWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveWebhook.ProtoReflect.Descriptor instead.
 func (*ReceiveWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{74}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ReceiveWebhook) GetNamespace() string {
@@ -7351,7 +7405,7 @@ type PauseQueue struct {
 
 func (x *PauseQueue) Reset() {
 	*x = PauseQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[75]
+	mi := &file_fsmpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7363,7 +7417,7 @@ func (x *PauseQueue) String() string {
 func (*PauseQueue) ProtoMessage() {}
 
 func (x *PauseQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[75]
+	mi := &file_fsmpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7376,7 +7430,7 @@ func (x *PauseQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueue.ProtoReflect.Descriptor instead.
 func (*PauseQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{75}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *PauseQueue) GetNamespace() string {
@@ -7403,7 +7457,7 @@ type ResumeQueue struct {
 
 func (x *ResumeQueue) Reset() {
 	*x = ResumeQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[76]
+	mi := &file_fsmpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7415,7 +7469,7 @@ func (x *ResumeQueue) String() string {
 func (*ResumeQueue) ProtoMessage() {}
 
 func (x *ResumeQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[76]
+	mi := &file_fsmpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7428,7 +7482,7 @@ func (x *ResumeQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueue.ProtoReflect.Descriptor instead.
 func (*ResumeQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{76}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ResumeQueue) GetNamespace() string {
@@ -7456,7 +7510,7 @@ type DrainQueue struct {
 
 func (x *DrainQueue) Reset() {
 	*x = DrainQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[77]
+	mi := &file_fsmpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7468,7 +7522,7 @@ func (x *DrainQueue) String() string {
 func (*DrainQueue) ProtoMessage() {}
 
 func (x *DrainQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[77]
+	mi := &file_fsmpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7481,7 +7535,7 @@ func (x *DrainQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainQueue.ProtoReflect.Descriptor instead.
 func (*DrainQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{77}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DrainQueue) GetNamespace() string {
@@ -7508,7 +7562,7 @@ type UndrainQueue struct {
 
 func (x *UndrainQueue) Reset() {
 	*x = UndrainQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[78]
+	mi := &file_fsmpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7520,7 +7574,7 @@ func (x *UndrainQueue) String() string {
 func (*UndrainQueue) ProtoMessage() {}
 
 func (x *UndrainQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[78]
+	mi := &file_fsmpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7533,7 +7587,7 @@ func (x *UndrainQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainQueue.ProtoReflect.Descriptor instead.
 func (*UndrainQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{78}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *UndrainQueue) GetNamespace() string {
@@ -7561,7 +7615,7 @@ type PurgeQueue struct {
 
 func (x *PurgeQueue) Reset() {
 	*x = PurgeQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[79]
+	mi := &file_fsmpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7573,7 +7627,7 @@ func (x *PurgeQueue) String() string {
 func (*PurgeQueue) ProtoMessage() {}
 
 func (x *PurgeQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[79]
+	mi := &file_fsmpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7586,7 +7640,7 @@ func (x *PurgeQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueue.ProtoReflect.Descriptor instead.
 func (*PurgeQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{79}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *PurgeQueue) GetNamespace() string {
@@ -7614,7 +7668,7 @@ type DeleteQueue struct {
 
 func (x *DeleteQueue) Reset() {
 	*x = DeleteQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[80]
+	mi := &file_fsmpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7626,7 +7680,7 @@ func (x *DeleteQueue) String() string {
 func (*DeleteQueue) ProtoMessage() {}
 
 func (x *DeleteQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[80]
+	mi := &file_fsmpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7639,7 +7693,7 @@ func (x *DeleteQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueue.ProtoReflect.Descriptor instead.
 func (*DeleteQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{80}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *DeleteQueue) GetNamespace() string {
@@ -7667,7 +7721,7 @@ type DeleteWorkflow struct {
 
 func (x *DeleteWorkflow) Reset() {
 	*x = DeleteWorkflow{}
-	mi := &file_fsmpb_command_proto_msgTypes[81]
+	mi := &file_fsmpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7679,7 +7733,7 @@ func (x *DeleteWorkflow) String() string {
 func (*DeleteWorkflow) ProtoMessage() {}
 
 func (x *DeleteWorkflow) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[81]
+	mi := &file_fsmpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7692,7 +7746,7 @@ func (x *DeleteWorkflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteWorkflow.ProtoReflect.Descriptor instead.
 func (*DeleteWorkflow) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{81}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DeleteWorkflow) GetNamespace() string {
@@ -7719,7 +7773,7 @@ type SetBudget struct {
 
 func (x *SetBudget) Reset() {
 	*x = SetBudget{}
-	mi := &file_fsmpb_command_proto_msgTypes[82]
+	mi := &file_fsmpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7731,7 +7785,7 @@ func (x *SetBudget) String() string {
 func (*SetBudget) ProtoMessage() {}
 
 func (x *SetBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[82]
+	mi := &file_fsmpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7744,7 +7798,7 @@ func (x *SetBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudget.ProtoReflect.Descriptor instead.
 func (*SetBudget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{82}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SetBudget) GetBudget() *Budget {
@@ -7765,7 +7819,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7777,7 +7831,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7790,7 +7844,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Budget) GetJobs() uint64 {
@@ -7820,7 +7874,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7832,7 +7886,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7845,7 +7899,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Retention) GetAgeMs() int64 {
@@ -7894,7 +7948,7 @@ type SendSignal struct {
 
 func (x *SendSignal) Reset() {
 	*x = SendSignal{}
-	mi := &file_fsmpb_command_proto_msgTypes[85]
+	mi := &file_fsmpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7906,7 +7960,7 @@ func (x *SendSignal) String() string {
 func (*SendSignal) ProtoMessage() {}
 
 func (x *SendSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[85]
+	mi := &file_fsmpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7919,7 +7973,7 @@ func (x *SendSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendSignal.ProtoReflect.Descriptor instead.
 func (*SendSignal) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *SendSignal) GetNamespace() string {
@@ -8033,7 +8087,7 @@ type CreateLink struct {
 
 func (x *CreateLink) Reset() {
 	*x = CreateLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[86]
+	mi := &file_fsmpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8045,7 +8099,7 @@ func (x *CreateLink) String() string {
 func (*CreateLink) ProtoMessage() {}
 
 func (x *CreateLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[86]
+	mi := &file_fsmpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8058,7 +8112,7 @@ func (x *CreateLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateLink.ProtoReflect.Descriptor instead.
 func (*CreateLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{86}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *CreateLink) GetNamespace() string {
@@ -8143,7 +8197,7 @@ type QuestionRef struct {
 
 func (x *QuestionRef) Reset() {
 	*x = QuestionRef{}
-	mi := &file_fsmpb_command_proto_msgTypes[87]
+	mi := &file_fsmpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8155,7 +8209,7 @@ func (x *QuestionRef) String() string {
 func (*QuestionRef) ProtoMessage() {}
 
 func (x *QuestionRef) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[87]
+	mi := &file_fsmpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8168,7 +8222,7 @@ func (x *QuestionRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuestionRef.ProtoReflect.Descriptor instead.
 func (*QuestionRef) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{87}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *QuestionRef) GetStep() uint32 {
@@ -8203,7 +8257,7 @@ type Choice struct {
 
 func (x *Choice) Reset() {
 	*x = Choice{}
-	mi := &file_fsmpb_command_proto_msgTypes[88]
+	mi := &file_fsmpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8215,7 +8269,7 @@ func (x *Choice) String() string {
 func (*Choice) ProtoMessage() {}
 
 func (x *Choice) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[88]
+	mi := &file_fsmpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8228,7 +8282,7 @@ func (x *Choice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choice.ProtoReflect.Descriptor instead.
 func (*Choice) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{88}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Choice) GetLabel() string {
@@ -8257,7 +8311,7 @@ type UseLink struct {
 
 func (x *UseLink) Reset() {
 	*x = UseLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[89]
+	mi := &file_fsmpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8269,7 +8323,7 @@ func (x *UseLink) String() string {
 func (*UseLink) ProtoMessage() {}
 
 func (x *UseLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[89]
+	mi := &file_fsmpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8282,7 +8336,7 @@ func (x *UseLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseLink.ProtoReflect.Descriptor instead.
 func (*UseLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{89}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *UseLink) GetJob() []byte {
@@ -8322,7 +8376,7 @@ type SetToken struct {
 
 func (x *SetToken) Reset() {
 	*x = SetToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[90]
+	mi := &file_fsmpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8334,7 +8388,7 @@ func (x *SetToken) String() string {
 func (*SetToken) ProtoMessage() {}
 
 func (x *SetToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[90]
+	mi := &file_fsmpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8347,7 +8401,7 @@ func (x *SetToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetToken.ProtoReflect.Descriptor instead.
 func (*SetToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{90}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SetToken) GetName() string {
@@ -8409,7 +8463,7 @@ type DeleteToken struct {
 
 func (x *DeleteToken) Reset() {
 	*x = DeleteToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[91]
+	mi := &file_fsmpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8421,7 +8475,7 @@ func (x *DeleteToken) String() string {
 func (*DeleteToken) ProtoMessage() {}
 
 func (x *DeleteToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[91]
+	mi := &file_fsmpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8434,7 +8488,7 @@ func (x *DeleteToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteToken.ProtoReflect.Descriptor instead.
 func (*DeleteToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{91}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *DeleteToken) GetName() string {
@@ -8455,7 +8509,7 @@ type SetNodeRemoved struct {
 
 func (x *SetNodeRemoved) Reset() {
 	*x = SetNodeRemoved{}
-	mi := &file_fsmpb_command_proto_msgTypes[92]
+	mi := &file_fsmpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8467,7 +8521,7 @@ func (x *SetNodeRemoved) String() string {
 func (*SetNodeRemoved) ProtoMessage() {}
 
 func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[92]
+	mi := &file_fsmpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8480,7 +8534,7 @@ func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeRemoved.ProtoReflect.Descriptor instead.
 func (*SetNodeRemoved) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{92}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *SetNodeRemoved) GetNode() string {
@@ -8505,7 +8559,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05Entry\x12\x15\n" +
 	"\x06now_ms\x18\x01 \x01(\x03R\x05nowMs\x123\n" +
 	"\bcommands\x18\x02 \x03(\v2\x17.fanfold.fsm.v1.CommandR\bcommands\x12\x17\n" +
-	"\awall_ms\x18\x03 \x01(\x03R\x06wallMs\"\xc8%\n" +
+	"\awall_ms\x18\x03 \x01(\x03R\x06wallMs\"\x90&\n" +
 	"\aCommand\x12:\n" +
 	"\n" +
 	"submit_job\x18\x01 \x01(\v2\x19.fanfold.fsm.v1.SubmitJobH\x00R\tsubmitJob\x12:\n" +
@@ -8582,7 +8636,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\rset_namespace\x18= \x01(\v2\x1c.fanfold.fsm.v1.SetNamespaceH\x00R\fsetNamespace\x12L\n" +
 	"\x10delete_namespace\x18> \x01(\v2\x1f.fanfold.fsm.v1.DeleteNamespaceH\x00R\x0fdeleteNamespace\x12C\n" +
 	"\rpurge_replies\x18B \x01(\v2\x1c.fanfold.fsm.v1.PurgeRepliesH\x00R\fpurgeReplies\x12I\n" +
-	"\x0fdelete_workflow\x18C \x01(\v2\x1e.fanfold.fsm.v1.DeleteWorkflowH\x00R\x0edeleteWorkflow\x12=\n" +
+	"\x0fdelete_workflow\x18C \x01(\v2\x1e.fanfold.fsm.v1.DeleteWorkflowH\x00R\x0edeleteWorkflow\x12F\n" +
+	"\x0eresume_cluster\x18D \x01(\v2\x1d.fanfold.fsm.v1.ResumeClusterH\x00R\rresumeCluster\x12=\n" +
 	"\vsend_signal\x18F \x01(\v2\x1a.fanfold.fsm.v1.SendSignalH\x00R\n" +
 	"sendSignal\x12=\n" +
 	"\vcreate_link\x18G \x01(\v2\x1a.fanfold.fsm.v1.CreateLinkH\x00R\n" +
@@ -8996,7 +9051,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\vInitCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\")\n" +
 	"\rFinishUpgrade\x12\x18\n" +
-	"\aversion\x18\x01 \x01(\rR\aversion\"&\n" +
+	"\aversion\x18\x01 \x01(\rR\aversion\"\x0f\n" +
+	"\rResumeCluster\"&\n" +
 	"\fSetDiskPause\x12\x16\n" +
 	"\x06paused\x18\x01 \x01(\bR\x06paused\"\xbf\x04\n" +
 	"\bSetQueue\x12\x1c\n" +
@@ -9244,7 +9300,7 @@ func file_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 98)
+var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 99)
 var file_fsmpb_command_proto_goTypes = []any{
 	(Missed)(0),               // 0: fanfold.fsm.v1.Missed
 	(Overlap)(0),              // 1: fanfold.fsm.v1.Overlap
@@ -9312,55 +9368,56 @@ var file_fsmpb_command_proto_goTypes = []any{
 	(*HashState)(nil),         // 63: fanfold.fsm.v1.HashState
 	(*InitCluster)(nil),       // 64: fanfold.fsm.v1.InitCluster
 	(*FinishUpgrade)(nil),     // 65: fanfold.fsm.v1.FinishUpgrade
-	(*SetDiskPause)(nil),      // 66: fanfold.fsm.v1.SetDiskPause
-	(*SetQueue)(nil),          // 67: fanfold.fsm.v1.SetQueue
-	(*Limit)(nil),             // 68: fanfold.fsm.v1.Limit
-	(*SetLimit)(nil),          // 69: fanfold.fsm.v1.SetLimit
-	(*DeleteLimit)(nil),       // 70: fanfold.fsm.v1.DeleteLimit
-	(*SaveTask)(nil),          // 71: fanfold.fsm.v1.SaveTask
-	(*WriteJournal)(nil),      // 72: fanfold.fsm.v1.WriteJournal
-	(*JournalRecord)(nil),     // 73: fanfold.fsm.v1.JournalRecord
-	(*JournalCut)(nil),        // 74: fanfold.fsm.v1.JournalCut
-	(*JournalCase)(nil),       // 75: fanfold.fsm.v1.JournalCase
-	(*LogTask)(nil),           // 76: fanfold.fsm.v1.LogTask
-	(*TaskLines)(nil),         // 77: fanfold.fsm.v1.TaskLines
-	(*LogLine)(nil),           // 78: fanfold.fsm.v1.LogLine
-	(*ReceiveWebhook)(nil),    // 79: fanfold.fsm.v1.ReceiveWebhook
-	(*PauseQueue)(nil),        // 80: fanfold.fsm.v1.PauseQueue
-	(*ResumeQueue)(nil),       // 81: fanfold.fsm.v1.ResumeQueue
-	(*DrainQueue)(nil),        // 82: fanfold.fsm.v1.DrainQueue
-	(*UndrainQueue)(nil),      // 83: fanfold.fsm.v1.UndrainQueue
-	(*PurgeQueue)(nil),        // 84: fanfold.fsm.v1.PurgeQueue
-	(*DeleteQueue)(nil),       // 85: fanfold.fsm.v1.DeleteQueue
-	(*DeleteWorkflow)(nil),    // 86: fanfold.fsm.v1.DeleteWorkflow
-	(*SetBudget)(nil),         // 87: fanfold.fsm.v1.SetBudget
-	(*Budget)(nil),            // 88: fanfold.fsm.v1.Budget
-	(*Retention)(nil),         // 89: fanfold.fsm.v1.Retention
-	(*SendSignal)(nil),        // 90: fanfold.fsm.v1.SendSignal
-	(*CreateLink)(nil),        // 91: fanfold.fsm.v1.CreateLink
-	(*QuestionRef)(nil),       // 92: fanfold.fsm.v1.QuestionRef
-	(*Choice)(nil),            // 93: fanfold.fsm.v1.Choice
-	(*UseLink)(nil),           // 94: fanfold.fsm.v1.UseLink
-	(*SetToken)(nil),          // 95: fanfold.fsm.v1.SetToken
-	(*DeleteToken)(nil),       // 96: fanfold.fsm.v1.DeleteToken
-	(*SetNodeRemoved)(nil),    // 97: fanfold.fsm.v1.SetNodeRemoved
-	nil,                       // 98: fanfold.fsm.v1.JobOptions.HeadersEntry
-	nil,                       // 99: fanfold.fsm.v1.JobOptions.AttributesEntry
-	nil,                       // 100: fanfold.fsm.v1.TellJob.AttributesEntry
-	nil,                       // 101: fanfold.fsm.v1.OpenSession.LabelsEntry
-	nil,                       // 102: fanfold.fsm.v1.SetQueue.WeightsEntry
-	(*CreateBatch)(nil),       // 103: fanfold.fsm.v1.CreateBatch
-	(*CloseBatch)(nil),        // 104: fanfold.fsm.v1.CloseBatch
-	(*ReopenBatch)(nil),       // 105: fanfold.fsm.v1.ReopenBatch
-	(*CancelBatch)(nil),       // 106: fanfold.fsm.v1.CancelBatch
-	(*PurgeBatch)(nil),        // 107: fanfold.fsm.v1.PurgeBatch
-	(*SetWebhook)(nil),        // 108: fanfold.fsm.v1.SetWebhook
-	(*ChangeWebhook)(nil),     // 109: fanfold.fsm.v1.ChangeWebhook
-	(*ReportDelivery)(nil),    // 110: fanfold.fsm.v1.ReportDelivery
-	(*ReplayDelivery)(nil),    // 111: fanfold.fsm.v1.ReplayDelivery
-	(*AnnounceWorkflows)(nil), // 112: fanfold.fsm.v1.AnnounceWorkflows
-	(*Unique)(nil),            // 113: fanfold.fsm.v1.Unique
-	(*StreamBatch)(nil),       // 114: fanfold.fsm.v1.StreamBatch
+	(*ResumeCluster)(nil),     // 66: fanfold.fsm.v1.ResumeCluster
+	(*SetDiskPause)(nil),      // 67: fanfold.fsm.v1.SetDiskPause
+	(*SetQueue)(nil),          // 68: fanfold.fsm.v1.SetQueue
+	(*Limit)(nil),             // 69: fanfold.fsm.v1.Limit
+	(*SetLimit)(nil),          // 70: fanfold.fsm.v1.SetLimit
+	(*DeleteLimit)(nil),       // 71: fanfold.fsm.v1.DeleteLimit
+	(*SaveTask)(nil),          // 72: fanfold.fsm.v1.SaveTask
+	(*WriteJournal)(nil),      // 73: fanfold.fsm.v1.WriteJournal
+	(*JournalRecord)(nil),     // 74: fanfold.fsm.v1.JournalRecord
+	(*JournalCut)(nil),        // 75: fanfold.fsm.v1.JournalCut
+	(*JournalCase)(nil),       // 76: fanfold.fsm.v1.JournalCase
+	(*LogTask)(nil),           // 77: fanfold.fsm.v1.LogTask
+	(*TaskLines)(nil),         // 78: fanfold.fsm.v1.TaskLines
+	(*LogLine)(nil),           // 79: fanfold.fsm.v1.LogLine
+	(*ReceiveWebhook)(nil),    // 80: fanfold.fsm.v1.ReceiveWebhook
+	(*PauseQueue)(nil),        // 81: fanfold.fsm.v1.PauseQueue
+	(*ResumeQueue)(nil),       // 82: fanfold.fsm.v1.ResumeQueue
+	(*DrainQueue)(nil),        // 83: fanfold.fsm.v1.DrainQueue
+	(*UndrainQueue)(nil),      // 84: fanfold.fsm.v1.UndrainQueue
+	(*PurgeQueue)(nil),        // 85: fanfold.fsm.v1.PurgeQueue
+	(*DeleteQueue)(nil),       // 86: fanfold.fsm.v1.DeleteQueue
+	(*DeleteWorkflow)(nil),    // 87: fanfold.fsm.v1.DeleteWorkflow
+	(*SetBudget)(nil),         // 88: fanfold.fsm.v1.SetBudget
+	(*Budget)(nil),            // 89: fanfold.fsm.v1.Budget
+	(*Retention)(nil),         // 90: fanfold.fsm.v1.Retention
+	(*SendSignal)(nil),        // 91: fanfold.fsm.v1.SendSignal
+	(*CreateLink)(nil),        // 92: fanfold.fsm.v1.CreateLink
+	(*QuestionRef)(nil),       // 93: fanfold.fsm.v1.QuestionRef
+	(*Choice)(nil),            // 94: fanfold.fsm.v1.Choice
+	(*UseLink)(nil),           // 95: fanfold.fsm.v1.UseLink
+	(*SetToken)(nil),          // 96: fanfold.fsm.v1.SetToken
+	(*DeleteToken)(nil),       // 97: fanfold.fsm.v1.DeleteToken
+	(*SetNodeRemoved)(nil),    // 98: fanfold.fsm.v1.SetNodeRemoved
+	nil,                       // 99: fanfold.fsm.v1.JobOptions.HeadersEntry
+	nil,                       // 100: fanfold.fsm.v1.JobOptions.AttributesEntry
+	nil,                       // 101: fanfold.fsm.v1.TellJob.AttributesEntry
+	nil,                       // 102: fanfold.fsm.v1.OpenSession.LabelsEntry
+	nil,                       // 103: fanfold.fsm.v1.SetQueue.WeightsEntry
+	(*CreateBatch)(nil),       // 104: fanfold.fsm.v1.CreateBatch
+	(*CloseBatch)(nil),        // 105: fanfold.fsm.v1.CloseBatch
+	(*ReopenBatch)(nil),       // 106: fanfold.fsm.v1.ReopenBatch
+	(*CancelBatch)(nil),       // 107: fanfold.fsm.v1.CancelBatch
+	(*PurgeBatch)(nil),        // 108: fanfold.fsm.v1.PurgeBatch
+	(*SetWebhook)(nil),        // 109: fanfold.fsm.v1.SetWebhook
+	(*ChangeWebhook)(nil),     // 110: fanfold.fsm.v1.ChangeWebhook
+	(*ReportDelivery)(nil),    // 111: fanfold.fsm.v1.ReportDelivery
+	(*ReplayDelivery)(nil),    // 112: fanfold.fsm.v1.ReplayDelivery
+	(*AnnounceWorkflows)(nil), // 113: fanfold.fsm.v1.AnnounceWorkflows
+	(*Unique)(nil),            // 114: fanfold.fsm.v1.Unique
+	(*StreamBatch)(nil),       // 115: fanfold.fsm.v1.StreamBatch
 }
 var file_fsmpb_command_proto_depIdxs = []int32{
 	6,   // 0: fanfold.fsm.v1.Entry.commands:type_name -> fanfold.fsm.v1.Command
@@ -9383,16 +9440,16 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	28,  // 17: fanfold.fsm.v1.Command.start_job:type_name -> fanfold.fsm.v1.StartJob
 	18,  // 18: fanfold.fsm.v1.Command.set_zones:type_name -> fanfold.fsm.v1.SetZones
 	36,  // 19: fanfold.fsm.v1.Command.announce:type_name -> fanfold.fsm.v1.Announce
-	67,  // 20: fanfold.fsm.v1.Command.set_queue:type_name -> fanfold.fsm.v1.SetQueue
-	69,  // 21: fanfold.fsm.v1.Command.set_limit:type_name -> fanfold.fsm.v1.SetLimit
-	70,  // 22: fanfold.fsm.v1.Command.delete_limit:type_name -> fanfold.fsm.v1.DeleteLimit
-	85,  // 23: fanfold.fsm.v1.Command.delete_queue:type_name -> fanfold.fsm.v1.DeleteQueue
-	87,  // 24: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
-	80,  // 25: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
-	81,  // 26: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
-	82,  // 27: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
-	83,  // 28: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
-	84,  // 29: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
+	68,  // 20: fanfold.fsm.v1.Command.set_queue:type_name -> fanfold.fsm.v1.SetQueue
+	70,  // 21: fanfold.fsm.v1.Command.set_limit:type_name -> fanfold.fsm.v1.SetLimit
+	71,  // 22: fanfold.fsm.v1.Command.delete_limit:type_name -> fanfold.fsm.v1.DeleteLimit
+	86,  // 23: fanfold.fsm.v1.Command.delete_queue:type_name -> fanfold.fsm.v1.DeleteQueue
+	88,  // 24: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
+	81,  // 25: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
+	82,  // 26: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
+	83,  // 27: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
+	84,  // 28: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
+	85,  // 29: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
 	17,  // 30: fanfold.fsm.v1.Command.set_schedule:type_name -> fanfold.fsm.v1.SetSchedule
 	20,  // 31: fanfold.fsm.v1.Command.delete_schedule:type_name -> fanfold.fsm.v1.DeleteSchedule
 	21,  // 32: fanfold.fsm.v1.Command.pause_schedule:type_name -> fanfold.fsm.v1.PauseSchedule
@@ -9403,125 +9460,126 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	61,  // 37: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
 	54,  // 38: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
 	57,  // 39: fanfold.fsm.v1.Command.advance_bulk:type_name -> fanfold.fsm.v1.AdvanceBulk
-	103, // 40: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
-	104, // 41: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
-	105, // 42: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
-	106, // 43: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
-	107, // 44: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
-	108, // 45: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
-	109, // 46: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
-	79,  // 47: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
-	110, // 48: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
-	111, // 49: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
-	71,  // 50: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
-	76,  // 51: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
-	72,  // 52: fanfold.fsm.v1.Command.write_journal:type_name -> fanfold.fsm.v1.WriteJournal
+	104, // 40: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
+	105, // 41: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
+	106, // 42: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
+	107, // 43: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
+	108, // 44: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
+	109, // 45: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
+	110, // 46: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
+	80,  // 47: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
+	111, // 48: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
+	112, // 49: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
+	72,  // 50: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
+	77,  // 51: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
+	73,  // 52: fanfold.fsm.v1.Command.write_journal:type_name -> fanfold.fsm.v1.WriteJournal
 	32,  // 53: fanfold.fsm.v1.Command.append_stream:type_name -> fanfold.fsm.v1.AppendStream
-	95,  // 54: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
-	96,  // 55: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
+	96,  // 54: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
+	97,  // 55: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
 	12,  // 56: fanfold.fsm.v1.Command.note:type_name -> fanfold.fsm.v1.Note
-	97,  // 57: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
+	98,  // 57: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
 	45,  // 58: fanfold.fsm.v1.Command.detach_sessions:type_name -> fanfold.fsm.v1.DetachSessions
-	112, // 59: fanfold.fsm.v1.Command.announce_workflows:type_name -> fanfold.fsm.v1.AnnounceWorkflows
-	66,  // 60: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
+	113, // 59: fanfold.fsm.v1.Command.announce_workflows:type_name -> fanfold.fsm.v1.AnnounceWorkflows
+	67,  // 60: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
 	8,   // 61: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
 	10,  // 62: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
 	11,  // 63: fanfold.fsm.v1.Command.purge_replies:type_name -> fanfold.fsm.v1.PurgeReplies
-	86,  // 64: fanfold.fsm.v1.Command.delete_workflow:type_name -> fanfold.fsm.v1.DeleteWorkflow
-	90,  // 65: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
-	91,  // 66: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
-	94,  // 67: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
-	29,  // 68: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
-	30,  // 69: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
-	31,  // 70: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
-	33,  // 71: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
-	34,  // 72: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
-	50,  // 73: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
-	7,   // 74: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
-	9,   // 75: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
-	14,  // 76: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
-	13,  // 77: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
-	113, // 78: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
-	98,  // 79: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
-	99,  // 80: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
-	74,  // 81: fanfold.fsm.v1.JobOptions.fork_from:type_name -> fanfold.fsm.v1.JournalCut
-	13,  // 82: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
-	0,   // 83: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
-	1,   // 84: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
-	19,  // 85: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
-	74,  // 86: fanfold.fsm.v1.RetryJob.from:type_name -> fanfold.fsm.v1.JournalCut
-	26,  // 87: fanfold.fsm.v1.RetryJob.answers:type_name -> fanfold.fsm.v1.Answers
-	46,  // 88: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 89: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
-	100, // 90: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
-	46,  // 91: fanfold.fsm.v1.AppendStream.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 92: fanfold.fsm.v1.AppendStream.task:type_name -> fanfold.fsm.v1.TaskRef
-	114, // 93: fanfold.fsm.v1.AppendStream.batches:type_name -> fanfold.fsm.v1.StreamBatch
-	13,  // 94: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
-	26,  // 95: fanfold.fsm.v1.ChangeInput.answers:type_name -> fanfold.fsm.v1.Answers
-	38,  // 96: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
-	39,  // 97: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
-	101, // 98: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
-	36,  // 99: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
-	37,  // 100: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
-	7,   // 101: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
-	46,  // 102: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 103: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	13,  // 104: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
-	49,  // 105: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
-	52,  // 106: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
-	46,  // 107: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 108: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
-	46,  // 109: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 110: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	52,  // 111: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
-	73,  // 112: fanfold.fsm.v1.FailTask.step:type_name -> fanfold.fsm.v1.JournalRecord
-	43,  // 113: fanfold.fsm.v1.FailTask.begun:type_name -> fanfold.fsm.v1.BegunStep
-	46,  // 114: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 115: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	43,  // 116: fanfold.fsm.v1.ReleaseTask.begun:type_name -> fanfold.fsm.v1.BegunStep
-	46,  // 117: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 118: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	59,  // 119: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
-	56,  // 120: fanfold.fsm.v1.StartRedrive.bulk:type_name -> fanfold.fsm.v1.Bulk
-	4,   // 121: fanfold.fsm.v1.Bulk.action:type_name -> fanfold.fsm.v1.Bulk.Action
-	26,  // 122: fanfold.fsm.v1.Bulk.answers:type_name -> fanfold.fsm.v1.Answers
-	58,  // 123: fanfold.fsm.v1.AdvanceBulk.jobs:type_name -> fanfold.fsm.v1.BulkJob
-	74,  // 124: fanfold.fsm.v1.BulkJob.from:type_name -> fanfold.fsm.v1.JournalCut
-	102, // 125: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
-	89,  // 126: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
-	89,  // 127: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
-	89,  // 128: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
-	88,  // 129: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
-	2,   // 130: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
-	3,   // 131: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
-	68,  // 132: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	68,  // 133: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	46,  // 134: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 135: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	46,  // 136: fanfold.fsm.v1.WriteJournal.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 137: fanfold.fsm.v1.WriteJournal.task:type_name -> fanfold.fsm.v1.TaskRef
-	73,  // 138: fanfold.fsm.v1.WriteJournal.records:type_name -> fanfold.fsm.v1.JournalRecord
-	49,  // 139: fanfold.fsm.v1.WriteJournal.replies:type_name -> fanfold.fsm.v1.Reply
-	13,  // 140: fanfold.fsm.v1.WriteJournal.next_input:type_name -> fanfold.fsm.v1.Value
-	75,  // 141: fanfold.fsm.v1.WriteJournal.more_cases:type_name -> fanfold.fsm.v1.JournalCase
-	13,  // 142: fanfold.fsm.v1.JournalRecord.value:type_name -> fanfold.fsm.v1.Value
-	52,  // 143: fanfold.fsm.v1.JournalRecord.error:type_name -> fanfold.fsm.v1.Error
-	75,  // 144: fanfold.fsm.v1.JournalRecord.cases:type_name -> fanfold.fsm.v1.JournalCase
-	77,  // 145: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
-	46,  // 146: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 147: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
-	78,  // 148: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
-	13,  // 149: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
-	88,  // 150: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
-	15,  // 151: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
-	93,  // 152: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
-	92,  // 153: fanfold.fsm.v1.CreateLink.question:type_name -> fanfold.fsm.v1.QuestionRef
-	154, // [154:154] is the sub-list for method output_type
-	154, // [154:154] is the sub-list for method input_type
-	154, // [154:154] is the sub-list for extension type_name
-	154, // [154:154] is the sub-list for extension extendee
-	0,   // [0:154] is the sub-list for field type_name
+	87,  // 64: fanfold.fsm.v1.Command.delete_workflow:type_name -> fanfold.fsm.v1.DeleteWorkflow
+	66,  // 65: fanfold.fsm.v1.Command.resume_cluster:type_name -> fanfold.fsm.v1.ResumeCluster
+	91,  // 66: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
+	92,  // 67: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
+	95,  // 68: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
+	29,  // 69: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
+	30,  // 70: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
+	31,  // 71: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
+	33,  // 72: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
+	34,  // 73: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
+	50,  // 74: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
+	7,   // 75: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
+	9,   // 76: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
+	14,  // 77: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
+	13,  // 78: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
+	114, // 79: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
+	99,  // 80: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
+	100, // 81: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
+	75,  // 82: fanfold.fsm.v1.JobOptions.fork_from:type_name -> fanfold.fsm.v1.JournalCut
+	13,  // 83: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
+	0,   // 84: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
+	1,   // 85: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
+	19,  // 86: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
+	75,  // 87: fanfold.fsm.v1.RetryJob.from:type_name -> fanfold.fsm.v1.JournalCut
+	26,  // 88: fanfold.fsm.v1.RetryJob.answers:type_name -> fanfold.fsm.v1.Answers
+	46,  // 89: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 90: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
+	101, // 91: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
+	46,  // 92: fanfold.fsm.v1.AppendStream.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 93: fanfold.fsm.v1.AppendStream.task:type_name -> fanfold.fsm.v1.TaskRef
+	115, // 94: fanfold.fsm.v1.AppendStream.batches:type_name -> fanfold.fsm.v1.StreamBatch
+	13,  // 95: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
+	26,  // 96: fanfold.fsm.v1.ChangeInput.answers:type_name -> fanfold.fsm.v1.Answers
+	38,  // 97: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
+	39,  // 98: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
+	102, // 99: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
+	36,  // 100: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
+	37,  // 101: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
+	7,   // 102: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
+	46,  // 103: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 104: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	13,  // 105: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
+	49,  // 106: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
+	52,  // 107: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
+	46,  // 108: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 109: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
+	46,  // 110: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 111: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	52,  // 112: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
+	74,  // 113: fanfold.fsm.v1.FailTask.step:type_name -> fanfold.fsm.v1.JournalRecord
+	43,  // 114: fanfold.fsm.v1.FailTask.begun:type_name -> fanfold.fsm.v1.BegunStep
+	46,  // 115: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 116: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	43,  // 117: fanfold.fsm.v1.ReleaseTask.begun:type_name -> fanfold.fsm.v1.BegunStep
+	46,  // 118: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 119: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	59,  // 120: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
+	56,  // 121: fanfold.fsm.v1.StartRedrive.bulk:type_name -> fanfold.fsm.v1.Bulk
+	4,   // 122: fanfold.fsm.v1.Bulk.action:type_name -> fanfold.fsm.v1.Bulk.Action
+	26,  // 123: fanfold.fsm.v1.Bulk.answers:type_name -> fanfold.fsm.v1.Answers
+	58,  // 124: fanfold.fsm.v1.AdvanceBulk.jobs:type_name -> fanfold.fsm.v1.BulkJob
+	75,  // 125: fanfold.fsm.v1.BulkJob.from:type_name -> fanfold.fsm.v1.JournalCut
+	103, // 126: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
+	90,  // 127: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
+	90,  // 128: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
+	90,  // 129: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
+	89,  // 130: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
+	2,   // 131: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
+	3,   // 132: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
+	69,  // 133: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	69,  // 134: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	46,  // 135: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 136: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	46,  // 137: fanfold.fsm.v1.WriteJournal.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 138: fanfold.fsm.v1.WriteJournal.task:type_name -> fanfold.fsm.v1.TaskRef
+	74,  // 139: fanfold.fsm.v1.WriteJournal.records:type_name -> fanfold.fsm.v1.JournalRecord
+	49,  // 140: fanfold.fsm.v1.WriteJournal.replies:type_name -> fanfold.fsm.v1.Reply
+	13,  // 141: fanfold.fsm.v1.WriteJournal.next_input:type_name -> fanfold.fsm.v1.Value
+	76,  // 142: fanfold.fsm.v1.WriteJournal.more_cases:type_name -> fanfold.fsm.v1.JournalCase
+	13,  // 143: fanfold.fsm.v1.JournalRecord.value:type_name -> fanfold.fsm.v1.Value
+	52,  // 144: fanfold.fsm.v1.JournalRecord.error:type_name -> fanfold.fsm.v1.Error
+	76,  // 145: fanfold.fsm.v1.JournalRecord.cases:type_name -> fanfold.fsm.v1.JournalCase
+	78,  // 146: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
+	46,  // 147: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 148: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
+	79,  // 149: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
+	13,  // 150: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
+	89,  // 151: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
+	15,  // 152: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
+	94,  // 153: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
+	93,  // 154: fanfold.fsm.v1.CreateLink.question:type_name -> fanfold.fsm.v1.QuestionRef
+	155, // [155:155] is the sub-list for method output_type
+	155, // [155:155] is the sub-list for method input_type
+	155, // [155:155] is the sub-list for extension type_name
+	155, // [155:155] is the sub-list for extension extendee
+	0,   // [0:155] is the sub-list for field type_name
 }
 
 func init() { file_fsmpb_command_proto_init() }
@@ -9598,6 +9656,7 @@ func file_fsmpb_command_proto_init() {
 		(*Command_DeleteNamespace)(nil),
 		(*Command_PurgeReplies)(nil),
 		(*Command_DeleteWorkflow)(nil),
+		(*Command_ResumeCluster)(nil),
 		(*Command_SendSignal)(nil),
 		(*Command_CreateLink)(nil),
 		(*Command_UseLink)(nil),
@@ -9611,14 +9670,14 @@ func file_fsmpb_command_proto_init() {
 	file_fsmpb_command_proto_msgTypes[3].OneofWrappers = []any{}
 	file_fsmpb_command_proto_msgTypes[29].OneofWrappers = []any{}
 	file_fsmpb_command_proto_msgTypes[46].OneofWrappers = []any{}
-	file_fsmpb_command_proto_msgTypes[62].OneofWrappers = []any{}
+	file_fsmpb_command_proto_msgTypes[63].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsmpb_command_proto_rawDesc), len(file_fsmpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   98,
+			NumMessages:   99,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

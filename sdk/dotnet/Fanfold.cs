@@ -354,7 +354,7 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
             "PutChunk" or "SaveTask" or "TellJob" or "AppendStream" or "SetBudget" or "GetBudget" or "ClusterStatus"
                 or "AddNode" or "RemoveNode" or "TransferLeadership" or "FinishUpgrade" or "HashState" or "NodeHash"
                 or "CreateToken" or "ListTokens" or "DeleteToken" or "SetNamespace" or "GetNamespace"
-                or "ListNamespaces" or "DeleteNamespace" => null,
+                or "ListNamespaces" or "DeleteNamespace" or "ResumeCluster" => null,
             _ => whole,
         };
         IEnumerable<JsonNode?> messages = part is JsonArray list ? list : new[] { part };

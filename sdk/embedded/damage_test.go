@@ -28,6 +28,7 @@ func TestOpen_ADamagedDirectoryIsSavedAsTheErrorSays(t *testing.T) {
 		t.Fatal(err)
 	}
 	must(cluster.Restore{NodeID: "n1", DataDir: dir, Logger: quiet.Logger}.Run(&saved))
+	resume(t, dir)
 	n = open(t, dir)
 	work(t.Context(), n.Client(), double)
 	wantResult(t, n.Client(), job.ID(), 42)

@@ -23,6 +23,7 @@ import (
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/sdk"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 var (
@@ -252,6 +253,10 @@ func TestErr_AFatalErrorStopsTheNodeAndNotTheProcess(t *testing.T) {
 	}
 }
 
+func resume(t *testing.T, dir string) {
+	must(0, cluster.ResumeStopped(t.Context(), dir, quiet.Logger, func(*apiv1.ResumeClusterResponse) error { return nil }))
+}
+
 func TestBackup_RestoresIntoADirectoryThatOpens(t *testing.T) {
 	t.Parallel()
 	n, dir := open(t, t.TempDir()), t.TempDir()
@@ -260,6 +265,10 @@ func TestBackup_RestoresIntoADirectoryThatOpens(t *testing.T) {
 	must(0, n.Backup(&file))
 	_, snapshot, err := backup.NewReader(&file, nil)
 	must(cluster.Restore{NodeID: "n1", DataDir: dir, Logger: quiet.Logger}.Run(must(snapshot, err)))
+	if _, err := Open(dir, quiet); err == nil || !strings.Contains(err.Error(), "fanfold cluster resume --data "+dir) {
+		t.Fatalf("Open returned %v, want an error with the command that resumes it", err)
+	}
+	resume(t, dir)
 	n = open(t, dir)
 	work(t.Context(), n.Client(), double)
 	wantResult(t, n.Client(), job.ID(), 10)

@@ -79,6 +79,8 @@ func (n *Node) takeOver(dir string, cfg Config) error {
 		return err
 	}
 	switch version := n.node.Machine().Version(); {
+	case leader.CheckResumed() != nil:
+		return fmt.Errorf("%s was restored from a backup, and is paused: %s", dir, engine.ResumeAdvice("--data", dir))
 	case version < fsm.Version && cfg.FinishUpgrade:
 		if _, err := n.node.FinishUpgrade(n.life, leader); err != nil {
 			return err

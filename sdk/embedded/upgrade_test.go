@@ -42,5 +42,6 @@ func directoryAfter(t *testing.T, commands ...*fsmpb.Command) string {
 	var snapshot bytes.Buffer
 	must(h.M.WriteSnapshot(&snapshot))
 	must(cluster.Restore{NodeID: nodeID, DataDir: dir, Logger: quiet.Logger}.Run(&snapshot))
+	resume(t, dir)
 	return dir
 }

@@ -90,7 +90,7 @@ func briefStatus(st *Status) *apiv1.ClusterStatusResponse {
 		Connections: &apiv1.NodeConnections{
 			Open: st.Load.Streams, Limit: st.Load.MaxStreams, Refused: st.Load.RejectedStreams,
 		},
-		AbsentFounders: st.AbsentFounders, SnapshotTooLarge: st.SnapshotTooLarge,
+		AbsentFounders: st.AbsentFounders, SnapshotTooLarge: st.SnapshotTooLarge, RestorePaused: st.RestorePaused,
 		VerifiedIndex: st.VerifiedIndex, DivergedIndex: st.DivergedIndex, DisputedIndex: st.DisputedIndex,
 	}
 	res.Disk.SyncMicros, res.Disk.Slow = uint64(st.Disk.SyncTime.Microseconds()), st.Disk.Slow

@@ -40,7 +40,7 @@ func onLeader[Q, R any](ctx context.Context, s *server, req *Q, there method[Q, 
 		return nil, err
 	}
 	if leading {
-		if err := checkUpgraded(eng, msg); err != nil {
+		if err := checkSuspension(eng, msg); err != nil {
 			return nil, s.fail(err)
 		}
 	}

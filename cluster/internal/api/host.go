@@ -80,6 +80,7 @@ type Status struct {
 
 	Restorable restorewindow.Report // what continuous backups have reported to any node
 
+	RestorePaused      bool      // the cluster was restored, and has not been resumed
 	CertificateExpires time.Time // zero without TLS
 	SnapshotTooLarge   bool      // the disk had no room for the latest snapshot from the leader
 	BootstrapsAlone    bool      // with an empty data directory, this node would start a cluster of its own

@@ -52,7 +52,7 @@ func TestOldData_OnlyReadsAndWhatEndsThatStateAreServed(t *testing.T) {
 			}
 		}
 		others := " AwaitReply PollJobs ReadStream KnownJobs ClusterStatus NodeHash HashState " +
-			"AddNode RemoveNode TransferLeadership CreateToken DeleteToken "
+			"AddNode RemoveNode TransferLeadership CreateToken DeleteToken ResumeCluster "
 		return strings.Contains(others, " "+name+" ")
 	}
 	service, err := protoregistry.GlobalFiles.FindDescriptorByName(apiv1connect.FanfoldName)

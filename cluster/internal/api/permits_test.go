@@ -97,6 +97,7 @@ var calls = map[string]struct {
 	"AddNode":            {"", authz.CodeForbidden, audited},
 	"RemoveNode":         {"", authz.CodeForbidden, audited},
 	"TransferLeadership": {"operate", authz.CodeForbidden, audited},
+	"ResumeCluster":      {"", authz.CodeForbidden, audited},
 	"FinishUpgrade":      {"", authz.CodeForbidden, audited},
 	"HashState":          {"operate", authz.CodeForbidden, noQueueEffect},
 	"NodeHash":           {"read submit operate", authz.CodeForbidden, 0},

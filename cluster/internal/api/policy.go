@@ -24,7 +24,7 @@ type policy struct {
 	roles authz.Roles
 	scope authz.Scope
 	// audit records the call in the audit log. Set it for changes that people make, but not for
-	// reads or for routine calls of applications.
+	// reads or for routine calls of applications. A paused cluster serves these calls.
 	audit bool
 	// beforeUpgrade serves the call below engine.MinVersion, like those that every reader may make.
 	// Set it for other reads, and for what an operator needs to finish the upgrade.

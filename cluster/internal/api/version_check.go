@@ -19,16 +19,19 @@ import (
 // the node runs jobs. Releases up to 0.9 run them at every version, and do not set it.
 const MinVersionHeader = "Fanfold-Min-Version"
 
-// checkUpgraded rejects a call that a suspended leader does not serve; see engine.MinVersion. The
-// engine would reject its commands too. But a handler might first find another reason, or report
-// the rejection for a single job, and a client takes either for final.
-func checkUpgraded(eng *engine.Engine, request proto.Message) error {
-	suspension := eng.CheckUpgraded()
+// checkSuspension rejects a call that a suspended leader does not serve: one below engine.MinVersion,
+// or paused after a restore. The engine would reject its commands too. But a handler might first
+// find another reason, or report the rejection for a single job, and a client takes either for final.
+func checkSuspension(eng *engine.Engine, request proto.Message) error {
+	suspension := eng.CheckRunning()
 	if suspension == nil {
 		return nil
 	}
-	if p := policyByRequest[proto.MessageName(request)]; p.roles.Has(fsm.RoleRead) || p.beforeUpgrade {
+	switch p := policyByRequest[proto.MessageName(request)]; {
+	case p.roles.Has(fsm.RoleRead) || p.beforeUpgrade:
 		return nil
+	case p.audit: // the changes that people make, for which the pause exists
+		return eng.CheckUpgraded()
 	}
 	return suspension
 }

@@ -52,7 +52,7 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 	if err := s.authorize(ctx, first); err != nil {
 		return err
 	}
-	if err := eng.CheckUpgraded(); err != nil {
+	if err := eng.CheckRunning(); err != nil {
 		return err
 	}
 	w, welcome, err := s.connectWorker(ctx, eng, first.GetHello(), workerRoute{proxied: s.proxied(ctx)})

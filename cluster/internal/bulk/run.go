@@ -30,6 +30,7 @@ type runner struct {
 // take turns, and only one batch is in flight, which leaves the log to other work in between.
 func Run(ctx context.Context, e *engine.Engine, machine *fsm.Machine, clock *engine.Clock, logger *slog.Logger) {
 	r := runner{engine: e, machine: machine, clock: clock, logger: logger}
+	resumed := e.Resumed()
 	for ctx.Err() == nil {
 		var due <-chan time.Time
 		if wait := r.advanceAll(ctx); wait != idle {
@@ -38,6 +39,8 @@ func Run(ctx context.Context, e *engine.Engine, machine *fsm.Machine, clock *eng
 		select {
 		case <-ctx.Done():
 		case <-e.Bulks():
+		case <-resumed:
+			resumed = nil
 		case <-due:
 		}
 	}
@@ -49,6 +52,7 @@ func (r runner) advanceAll(ctx context.Context) (wait time.Duration) {
 	all, err := v.Bulks()
 	now, _, _ := r.clock.Times()
 	now = max(now, v.NowMS())
+	restoredFromMS := v.RestoredFromMS()
 	_ = v.Close()
 	if err != nil { // the store is closing or corrupt, which stops the node elsewhere
 		return errorDelay
@@ -57,6 +61,7 @@ func (r runner) advanceAll(ctx context.Context) (wait time.Duration) {
 	for _, op := range all {
 		switch {
 		case !op.Running:
+		case op.StartedMS <= restoredFromMS: // it came with the backup, and waits like all other work
 		case op.DueMS > now:
 			wait = min(wait, time.Duration(op.DueMS-now)*time.Millisecond)
 		default:

@@ -32,6 +32,8 @@ var (
 	throttled      = describe("namespace_gives_way", "1 if the leader throttled the namespace as a noisy neighbor in the last minute.", "namespace")
 	members        = describe("members", "Cluster members, by whether this node can reach them.", "reachable")
 
+	restorePaused = describe("restore_paused", "Whether the cluster was restored from a backup and has not been resumed.")
+
 	failuresTolerated = describe("failures_tolerated",
 		"How many more voters can fail before the cluster stops, as this node sees it.")
 	restorableUntil = describe("restorable_until_timestamp_seconds",
@@ -47,7 +49,7 @@ func (node) Describe(to chan<- *prometheus.Desc) {
 		nodeRejected, nodeApplied, nodeCommitted, nodeBackedUp, nodeFollowed, nodeBehind, nodeLogBytes, nodeClockAhead,
 		nodePaused, nodeDiverged, nodeDisputed, nodeVerified, throttled, members,
 		nodeStreams, nodeMaxStreams, nodeNoStream, nodeShed, certificateEnd, tokenEnd,
-		failuresTolerated, restorableUntil,
+		failuresTolerated, restorableUntil, restorePaused,
 	} {
 		to <- d
 	}
@@ -66,6 +68,7 @@ func (n node) Collect(to chan<- prometheus.Metric) {
 	gauge(to, nodeKeptBytes, float64(s.Disk.KeptBytes))
 	gauge(to, nodeRejecting, boolValue(s.Disk.Rejecting != ""))
 	gauge(to, nodePaused, boolValue(s.Disk.PausedMS != 0))
+	gauge(to, restorePaused, boolValue(s.RestorePaused))
 	counter(to, nodeRejected, s.Disk.Rejected)
 	gauge(to, nodeStreams, float64(s.Load.Streams))
 	gauge(to, nodeMaxStreams, float64(s.Load.MaxStreams))

@@ -22,7 +22,9 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/fsm"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // Restore creates the data directories of a new cluster from a snapshot. cluster.Restore supplies
@@ -46,6 +48,8 @@ type Restored struct {
 	Cluster string    `json:"cluster"`     // ID of the new cluster
 	Until   uint64    `json:"until"`       // last index of the old log that the state contains
 	At      time.Time `json:"at,omitzero"` // as returned by Advance
+	// Pending is what the new cluster, which starts paused, will do when it is resumed.
+	Pending *apiv1.ResumeClusterResponse `json:"-"`
 }
 
 // A fencing token is the log index at which a task was dispatched. So a restored cluster's log
@@ -160,6 +164,12 @@ func (r Restore) buildState(path string, snapshot io.Reader) (done Restored, w f
 	}
 	if r.Advance != nil {
 		done.At, err = r.Advance(machine)
+	}
+	if err == nil {
+		err = machine.PauseRestored() // after Advance, whose entries must do what they did
+	}
+	if err == nil {
+		done.Pending, err = statusview.PreviewResume(context.Background(), machine, time.Now())
 	}
 	if err == nil {
 		w, err = machine.Flush()

@@ -179,6 +179,7 @@ func (g *guideSite) loseEverything() {
 		g.startNode(name)
 	}
 	g.awaitVoters()
+	g.must(g.hosts["a"].command(g.quote("backup.md", "fanfold cluster resume --hosts") + " --yes"))
 	g.awaitService()
 }
 

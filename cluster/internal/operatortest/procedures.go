@@ -3,11 +3,13 @@ package operatortest
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 // procedure returns the instructions of docs/operations.md, security.md, backup.md or
@@ -43,7 +45,7 @@ func (r *run) procedure(step Step) []action {
 	case RotateTokens:
 		return r.rotateTokens()
 	case RestoreAll:
-		return slices.Concat(r.backUpAndRestore(members), r.startAll(members))
+		return slices.Concat(r.backUpAndRestore(members), r.startAll(members), []action{r.resume(members[0])})
 	case RestoreOne:
 		return r.restoreOne(n)
 	}
@@ -157,7 +159,19 @@ func (r *run) restoreOne(first *node) []action {
 			actions = append(actions, start(n), r.awaitVoter(n))
 		}
 	}
-	return actions
+	return append(actions, r.resume(first))
+}
+
+// resume ends the pause of a restored cluster.
+func (r *run) resume(through *node) action {
+	return action{name: "resume", span: callTime, try: func(ctx context.Context) error {
+		token := r.tokens[sdk.RoleAdmin].secret
+		status, body := r.request(ctx, through.api(), apiv1connect.FanfoldResumeClusterProcedure, "{}", token)
+		if status != http.StatusOK {
+			return fmt.Errorf("status %d: %s", status, body)
+		}
+		return nil
+	}}
 }
 
 func each(nodes []*node, instruction func(*node) action) (actions []action) {

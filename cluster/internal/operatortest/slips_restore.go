@@ -126,6 +126,8 @@ func (r *run) restoreUnderWrongID(n *node) error {
 func (r *run) restoreEverywhere(nodes []*node) error {
 	for _, n := range nodes {
 		r.must(r.restoreInto(r.ctx, n, n.id))
+		_, err := r.execute(r.ctx, "cluster", "resume", "--data", r.shell.DataDir(n.id), "--yes")
+		r.must(err)
 		r.startStray(n, nodes)
 	}
 	for _, n := range nodes {

@@ -193,7 +193,7 @@ func FireBatch(t *txn.Tx, id record.BatchID) {
 	}
 	advance(t, b)
 	switch {
-	case b.state.Ended() && b.finishedMS+b.retainMS <= t.Now:
+	case b.state.Ended() && b.purgeMS(t) <= t.Now:
 		deleteBatch(t, b)
 	case b.state.Ended():
 	case b.ending != 0:

@@ -131,6 +131,11 @@ func setBatch(t *txn.Tx, b *batch) {
 // CallbackRetryMS is the delay before a rejected callback is submitted again.
 const CallbackRetryMS = 10_000
 
+// purgeMS returns when retention deletes an ended batch.
+func (b *batch) purgeMS(t *txn.Tx) int64 {
+	return max(b.finishedMS+b.retainMS, t.Env.State.HeldUntil(b.finishedMS))
+}
+
 // nextTimer returns when the batch's timer should fire, or 0 if it needs none. A cancellation or
 // deletion continues 1 ms later, after the other timers that are due now; otherwise a large batch
 // would monopolize entry after entry.
@@ -143,7 +148,7 @@ func nextTimer(t *txn.Tx, b *batch) (due int64) {
 		}
 		return now
 	case b.state.Ended():
-		due = b.finishedMS + b.retainMS
+		due = b.purgeMS(t)
 	default:
 		due = b.expiresMS
 	}

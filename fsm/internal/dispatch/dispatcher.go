@@ -104,7 +104,7 @@ func (d *Dispatcher) SetTx(g Granter, w recordWriter) { d.granter, d.records = g
 // some for the next entry.
 func (d *Dispatcher) Dispatch() (more bool) {
 	d.grantsLeft = false
-	if d.state.DiskPaused() { // the queues stay marked, so the entry that ends the pause examines them
+	if d.state.DispatchStopped() { // the queues stay marked, so the entry that ends the pause examines them
 		d.wakeDue()
 		d.newlyMarked = d.newlyMarked[:0]
 		return false
@@ -121,7 +121,7 @@ func (d *Dispatcher) EndEntry() {
 
 // NextWakeMS returns when dispatch has to run again even if nothing else happens, or 0.
 func (d *Dispatcher) NextWakeMS() int64 {
-	if d.state.DiskPaused() {
+	if d.state.DispatchStopped() {
 		return 0
 	}
 	if w, ok := d.wakeups.Min(); ok {

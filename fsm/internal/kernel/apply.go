@@ -105,14 +105,21 @@ func (m *Machine) apply(e txn.LogEntry, entry *fsmpb.Entry) *txn.Result {
 	t := m.Tx
 	m.State.Index, m.State.Term = e.Index, e.Term
 	t.Enter(txn.Site{})
+	beforeMS := m.State.NowMS
 	m.SetTimes(t, entry)
+	m.State.AdvanceRestore(beforeMS)
 	t.Index, t.NextFencePos, t.ExtraGrants = e.Index, 0, 0
 	t.Retired, t.Cost = 0, 0
 	t.ResultReturned = false
 	t.Result = &txn.Result{Index: e.Index, Answers: make([]txn.Answer, len(entry.Commands))}
 	m.EntryWork = nodestats.Work{}
 	t.Env.ExpireLimiters()
-	fireTimers(t)
+	if !m.State.Restore.StopsTimers() {
+		fireTimers(t)
+	}
+	if m.State.Restore.Phase == meta.RestoreCatchingUp && !t.Result.More {
+		m.State.Restore.Phase = meta.RestoreHolding
+	}
 	t.Cost = 0 // a fresh budget, so that timers cannot starve commands
 	for i, c := range entry.Commands {
 		t.Enter(txn.Site{Phase: txn.PhaseCommand, N: uint64(i)})
@@ -134,7 +141,13 @@ func (m *Machine) apply(e txn.LogEntry, entry *fsmpb.Entry) *txn.Result {
 		manage.Repair(t)
 	}
 	m.EndEntry()
-	t.Result.NextDueMS = meta.Earliest(t.NextDue(), m.NextWakeMS())
+	switch m.State.Restore.Phase {
+	case meta.RestorePaused: // nothing falls due
+	case meta.RestoreResumed:
+		t.Result.NextDueMS = t.Now + 1
+	default:
+		t.Result.NextDueMS = meta.Earliest(t.NextDue(), m.NextWakeMS())
+	}
 	t.Result.Work = m.EntryWork
 	return t.Result
 }

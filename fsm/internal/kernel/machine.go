@@ -29,6 +29,7 @@ type Machine struct {
 	jobBytes    atomic.Uint64     // see Usage
 	version     atomic.Uint32     // a copy of State.Version for readers
 	diskPaused  atomic.Int64      // see DiskPausedMS
+	paused      atomic.Bool       // see RestorePaused
 	activity    namespaceActivity // see worthEarlyCommit
 	uncommitted atomic.Bool       // Tx may have changes that are not in Pebble yet
 	applying    applyLock         // guards Env and the fields down to features
@@ -154,6 +155,7 @@ func (m *Machine) publish() {
 	m.limits = m.LimitUses()
 	m.version.Store(m.State.Version)
 	m.diskPaused.Store(m.State.Shown(m.State.DiskPausedMS))
+	m.paused.Store(m.State.Restore.Phase == meta.RestorePaused)
 	m.jobBytes.Store(m.storedJobBytes())
 	close(m.wake)
 	m.wake = make(chan struct{})

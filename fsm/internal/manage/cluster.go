@@ -28,6 +28,22 @@ func InitCluster(t *txn.Tx, c *fsmpb.InitCluster) txn.Answer {
 	return txn.Answer{}
 }
 
+// ResumeCluster ends the pause of a restored cluster; see meta.Restore. Repeating it changes nothing.
+func ResumeCluster(t *txn.Tx, _ *fsmpb.ResumeCluster) txn.Answer {
+	restore := &t.Env.State.Restore
+	if restore.Phase != meta.RestorePaused {
+		return txn.Answer{}
+	}
+	restore.Phase = meta.RestoreResumed
+	// The clock has run on while no worker was admitted. That must not count as their silence.
+	for _, s := range t.Env.SessionsAfter(0) {
+		if s.SilentSinceMS != 0 {
+			t.Env.SetConnected(s, false, t.Now)
+		}
+	}
+	return txn.Answer{}
+}
+
 // FinishUpgrade raises the cluster's version. A version at or below the current one changes
 // nothing. A binary that does not know the version stops, because it would apply later entries
 // differently from the other replicas.

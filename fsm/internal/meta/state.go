@@ -28,6 +28,7 @@ type State struct {
 	Version     uint32 // the cluster version; see version.go
 	// DiskPausedMS is the elapsed time at which the disk pause began, or 0; see manage.SetDiskPause.
 	DiskPausedMS int64
+	Restore      Restore
 	Counters
 }
 
@@ -49,7 +50,10 @@ func CounterFields(c *Counters) []*uint64 {
 
 func (s *State) Encode() []byte {
 	e := record.NewEncoder(128)
-	if s.Version > Version1 {
+	restored := s.Restore.Phase != NotRestored
+	if restored {
+		e[0] = record.RecordVersionPause // earlier releases must reject it, or they would ignore the pause
+	} else if s.Version > Version1 {
 		e[0] = record.RecordVersionState
 	}
 	e.Uint(s.Index)
@@ -63,7 +67,11 @@ func (s *State) Encode() []byte {
 	for _, n := range c {
 		e.Uint(*n)
 	}
-	if s.Version > Version1 {
+	if restored {
+		e.Uint(uint64(s.Restore.Phase))
+		e.Int(s.Restore.SinceMS)
+	}
+	if restored || s.Version > Version1 {
 		e.Uint(uint64(s.Version))
 		if s.AheadMS != 0 || s.DiskPaused() {
 			e.Int(s.AheadMS)
@@ -78,7 +86,7 @@ func (s *State) Encode() []byte {
 func DecodeState(b []byte) State {
 	d := &record.Decoder{Rest: b, What: "state"}
 	format := d.Byte()
-	d.Bad = format != record.RecordVersion && format != record.RecordVersionState
+	d.Bad = format < record.RecordVersion || format > record.RecordVersionPause
 	s := State{Index: d.Uint(), Term: d.Uint(), NowMS: d.Int(), NextSeq: d.Uint(), NextSession: d.Uint(), Version: Version1}
 	copy(s.Cluster[:], d.Raw(16))
 	c := CounterFields(&s.Counters)
@@ -89,7 +97,11 @@ func DecodeState(b []byte) State {
 			*p = d.Uint()
 		}
 	}
-	if format == record.RecordVersionState {
+	if format == record.RecordVersionPause {
+		s.Restore = Restore{Phase: RestorePhase(d.Byte()), SinceMS: d.Int()}
+		d.Bad = d.Bad || s.Restore.Phase > RestoreHolding
+	}
+	if format >= record.RecordVersionState {
 		s.Version = d.U32()
 		if len(d.Rest) > 0 {
 			s.AheadMS = d.Int()

@@ -15,6 +15,7 @@ import (
 const (
 	RecordVersion      = 2 // see docs/formats.md
 	RecordVersionState = 3 // the machine's own record from cluster version 2 on; it adds the cluster version
+	RecordVersionPause = 4 // that record from a restore until a day after the cluster has resumed; it adds meta.Restore
 )
 
 // Encoder builds a record by appending fields to it.

@@ -274,4 +274,5 @@ var Table = []Row{
 	{Golden: &fsmpb.ChangeInput{Job: id, Input: one, Answers: answers}},
 	{Golden: &fsmpb.StartRedrive{Id: id, Bulk: &fsmpb.Bulk{Action: fsmpb.Bulk_RETRY, Answers: answers}}},
 	{Golden: &fsmpb.StartRedrive{Id: id, Bulk: &fsmpb.Bulk{Action: fsmpb.Bulk_RESUME, Force: true}}},
+	{NotModeled: "only a restore pauses a cluster", Golden: &fsmpb.ResumeCluster{}},
 }

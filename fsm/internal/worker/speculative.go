@@ -96,7 +96,7 @@ func speculateItem(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool
 	sp := &j.Plan.Steps[ref.Step]
 	q := t.Env.Names.Queues[sp.Queue]
 	jobPaused := j.State == record.JobPaused && t.Since(meta.VersionFamily)
-	paused := q.Paused || t.DiskPaused() || jobPaused
+	paused := q.Paused || t.Env.State.DispatchStopped() || jobPaused
 	if paused || t.Env.Throttled(q, sp.Kind, tk.Part) {
 		return false
 	}

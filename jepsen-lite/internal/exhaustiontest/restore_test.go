@@ -138,4 +138,5 @@ func (s *site) restore(dir, until string) {
 		s.check(os.Rename(filepath.Join(dir, "restored", n.ID), n.Data))
 	}
 	s.start(s.nodes...)
+	s.run("cluster", "resume", "--yes")
 }

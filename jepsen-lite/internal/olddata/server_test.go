@@ -54,6 +54,7 @@ func testRelease(t *testing.T, binary string, minor int) {
 		t.Run(fmt.Sprintf("0.%d/%s/backup", minor, form), func(t *testing.T) {
 			s := newServer(t, binary, minor, form)
 			must(t, s.run("restore", s.path("backup"), "--id", "n1", "--data", s.path("restored")))
+			must(t, s.run("cluster", "resume", "--data", s.path("restored"), "--yes"))
 			s.finishJobs(t, s.upgrade(t, s.path("restored")))
 		})
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
@@ -73,6 +74,10 @@ func (s *Site) Beside(ctx context.Context, backup string) (client *sdk.Client, e
 	dir, logger := backup+"-restored", slog.New(slog.DiscardHandler)
 	c := cluster.Config{NodeID: "restored", DataDir: dir, APIAddress: ports[0], RaftAddress: ports[1], Logger: logger}
 	if _, err := (cluster.Restore{NodeID: c.NodeID, DataDir: dir, APIAddress: ports[0], RaftAddress: ports[1], Logger: logger}).Run(f); err != nil {
+		return nil, nil, err
+	}
+	confirm := func(*apiv1.ResumeClusterResponse) error { return nil }
+	if err := cluster.ResumeStopped(ctx, dir, logger, confirm); err != nil {
 		return nil, nil, err
 	}
 	node, err := cluster.Open(c)

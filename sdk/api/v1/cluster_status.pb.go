@@ -294,6 +294,7 @@ type ClusterStatusResponse struct {
 	Largest          *StoredData `protobuf:"bytes,72,opt,name=largest,proto3" json:"largest,omitempty"`
 	SnapshotTooLarge bool        `protobuf:"varint,73,opt,name=snapshot_too_large,json=snapshotTooLarge,proto3" json:"snapshot_too_large,omitempty"` // the node's disk had no room for the latest snapshot from the leader
 	Protection       *Protection `protobuf:"bytes,80,opt,name=protection,proto3" json:"protection,omitempty"`
+	RestorePaused    bool        `protobuf:"varint,90,opt,name=restore_paused,json=restorePaused,proto3" json:"restore_paused,omitempty"` // the cluster was restored from a backup, and waits for ResumeCluster
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -592,6 +593,13 @@ func (x *ClusterStatusResponse) GetProtection() *Protection {
 		return x.Protection
 	}
 	return nil
+}
+
+func (x *ClusterStatusResponse) GetRestorePaused() bool {
+	if x != nil {
+		return x.RestorePaused
+	}
+	return false
 }
 
 // SharedLimit is the use of a fixed limit that applies to the cluster as a whole.
@@ -1777,6 +1785,213 @@ func (x *FinishUpgradeResponse) GetVersion() uint32 {
 	return 0
 }
 
+// ResumeClusterRequest resumes the cluster, or with dry_run only asks what that would do.
+type ResumeClusterRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DryRun        bool                   `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumeClusterRequest) Reset() {
+	*x = ResumeClusterRequest{}
+	mi := &file_v1_cluster_status_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumeClusterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumeClusterRequest) ProtoMessage() {}
+
+func (x *ResumeClusterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_cluster_status_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumeClusterRequest.ProtoReflect.Descriptor instead.
+func (*ResumeClusterRequest) Descriptor() ([]byte, []int) {
+	return file_v1_cluster_status_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ResumeClusterRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+// ResumeClusterResponse describes the cluster just before the call. It is empty unless that was paused.
+type ResumeClusterResponse struct {
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Paused            bool                   `protobuf:"varint,1,opt,name=paused,proto3" json:"paused,omitempty"`
+	ClusterId         string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	RestoredFromMs    int64                  `protobuf:"varint,3,opt,name=restored_from_ms,json=restoredFromMs,proto3" json:"restored_from_ms,omitempty"`        // the time of the backup's last change, unix ms
+	Tokens            []string               `protobuf:"bytes,4,rep,name=tokens,proto3" json:"tokens,omitempty"`                                                 // the names of the API tokens
+	OverdueTimeouts   uint64                 `protobuf:"varint,5,opt,name=overdue_timeouts,json=overdueTimeouts,proto3" json:"overdue_timeouts,omitempty"`       // they fire as soon as the cluster resumes
+	Timeouts          []*OverdueTimeout      `protobuf:"bytes,6,rep,name=timeouts,proto3" json:"timeouts,omitempty"`                                             // at most 20 of them
+	OverdueSchedules  uint64                 `protobuf:"varint,7,opt,name=overdue_schedules,json=overdueSchedules,proto3" json:"overdue_schedules,omitempty"`    // schedules that have missed a run
+	PendingDeliveries uint64                 `protobuf:"varint,8,opt,name=pending_deliveries,json=pendingDeliveries,proto3" json:"pending_deliveries,omitempty"` // of outgoing webhooks
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *ResumeClusterResponse) Reset() {
+	*x = ResumeClusterResponse{}
+	mi := &file_v1_cluster_status_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumeClusterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumeClusterResponse) ProtoMessage() {}
+
+func (x *ResumeClusterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_cluster_status_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumeClusterResponse.ProtoReflect.Descriptor instead.
+func (*ResumeClusterResponse) Descriptor() ([]byte, []int) {
+	return file_v1_cluster_status_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ResumeClusterResponse) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *ResumeClusterResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *ResumeClusterResponse) GetRestoredFromMs() int64 {
+	if x != nil {
+		return x.RestoredFromMs
+	}
+	return 0
+}
+
+func (x *ResumeClusterResponse) GetTokens() []string {
+	if x != nil {
+		return x.Tokens
+	}
+	return nil
+}
+
+func (x *ResumeClusterResponse) GetOverdueTimeouts() uint64 {
+	if x != nil {
+		return x.OverdueTimeouts
+	}
+	return 0
+}
+
+func (x *ResumeClusterResponse) GetTimeouts() []*OverdueTimeout {
+	if x != nil {
+		return x.Timeouts
+	}
+	return nil
+}
+
+func (x *ResumeClusterResponse) GetOverdueSchedules() uint64 {
+	if x != nil {
+		return x.OverdueSchedules
+	}
+	return 0
+}
+
+func (x *ResumeClusterResponse) GetPendingDeliveries() uint64 {
+	if x != nil {
+		return x.PendingDeliveries
+	}
+	return 0
+}
+
+// OverdueTimeout is a timeout of a job that has passed since a backup. kind is for people.
+type OverdueTimeout struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Job           string                 `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
+	Kind          string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OverdueTimeout) Reset() {
+	*x = OverdueTimeout{}
+	mi := &file_v1_cluster_status_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OverdueTimeout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OverdueTimeout) ProtoMessage() {}
+
+func (x *OverdueTimeout) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_cluster_status_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OverdueTimeout.ProtoReflect.Descriptor instead.
+func (*OverdueTimeout) Descriptor() ([]byte, []int) {
+	return file_v1_cluster_status_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *OverdueTimeout) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *OverdueTimeout) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *OverdueTimeout) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
 type HashStateRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1785,7 +2000,7 @@ type HashStateRequest struct {
 
 func (x *HashStateRequest) Reset() {
 	*x = HashStateRequest{}
-	mi := &file_v1_cluster_status_proto_msgTypes[19]
+	mi := &file_v1_cluster_status_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1797,7 +2012,7 @@ func (x *HashStateRequest) String() string {
 func (*HashStateRequest) ProtoMessage() {}
 
 func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_cluster_status_proto_msgTypes[19]
+	mi := &file_v1_cluster_status_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1810,7 +2025,7 @@ func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateRequest.ProtoReflect.Descriptor instead.
 func (*HashStateRequest) Descriptor() ([]byte, []int) {
-	return file_v1_cluster_status_proto_rawDescGZIP(), []int{19}
+	return file_v1_cluster_status_proto_rawDescGZIP(), []int{22}
 }
 
 type HashStateResponse struct {
@@ -1823,7 +2038,7 @@ type HashStateResponse struct {
 
 func (x *HashStateResponse) Reset() {
 	*x = HashStateResponse{}
-	mi := &file_v1_cluster_status_proto_msgTypes[20]
+	mi := &file_v1_cluster_status_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1835,7 +2050,7 @@ func (x *HashStateResponse) String() string {
 func (*HashStateResponse) ProtoMessage() {}
 
 func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_cluster_status_proto_msgTypes[20]
+	mi := &file_v1_cluster_status_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1848,7 +2063,7 @@ func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateResponse.ProtoReflect.Descriptor instead.
 func (*HashStateResponse) Descriptor() ([]byte, []int) {
-	return file_v1_cluster_status_proto_rawDescGZIP(), []int{20}
+	return file_v1_cluster_status_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *HashStateResponse) GetIndex() uint64 {
@@ -1875,7 +2090,7 @@ type NodeHashRequest struct {
 
 func (x *NodeHashRequest) Reset() {
 	*x = NodeHashRequest{}
-	mi := &file_v1_cluster_status_proto_msgTypes[21]
+	mi := &file_v1_cluster_status_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1887,7 +2102,7 @@ func (x *NodeHashRequest) String() string {
 func (*NodeHashRequest) ProtoMessage() {}
 
 func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_cluster_status_proto_msgTypes[21]
+	mi := &file_v1_cluster_status_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1900,7 +2115,7 @@ func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashRequest.ProtoReflect.Descriptor instead.
 func (*NodeHashRequest) Descriptor() ([]byte, []int) {
-	return file_v1_cluster_status_proto_rawDescGZIP(), []int{21}
+	return file_v1_cluster_status_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *NodeHashRequest) GetIndex() uint64 {
@@ -1929,7 +2144,7 @@ type NodeHashResponse struct {
 
 func (x *NodeHashResponse) Reset() {
 	*x = NodeHashResponse{}
-	mi := &file_v1_cluster_status_proto_msgTypes[22]
+	mi := &file_v1_cluster_status_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1941,7 +2156,7 @@ func (x *NodeHashResponse) String() string {
 func (*NodeHashResponse) ProtoMessage() {}
 
 func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_cluster_status_proto_msgTypes[22]
+	mi := &file_v1_cluster_status_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1954,7 +2169,7 @@ func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashResponse.ProtoReflect.Descriptor instead.
 func (*NodeHashResponse) Descriptor() ([]byte, []int) {
-	return file_v1_cluster_status_proto_rawDescGZIP(), []int{22}
+	return file_v1_cluster_status_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *NodeHashResponse) GetIndex() uint64 {
@@ -2011,7 +2226,7 @@ const file_v1_cluster_status_proto_rawDesc = "" +
 	"\x0fNodeConnections\x12\x12\n" +
 	"\x04open\x18\x01 \x01(\x04R\x04open\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x04R\x05limit\x12\x18\n" +
-	"\arefused\x18\x03 \x01(\x04R\arefused\"\xe2\v\n" +
+	"\arefused\x18\x03 \x01(\x04R\arefused\"\x89\f\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
@@ -2059,7 +2274,8 @@ const file_v1_cluster_status_proto_rawDesc = "" +
 	"\x12snapshot_too_large\x18I \x01(\bR\x10snapshotTooLarge\x126\n" +
 	"\n" +
 	"protection\x18P \x01(\v2\x16.fanfold.v1.ProtectionR\n" +
-	"protection\"i\n" +
+	"protection\x12%\n" +
+	"\x0erestore_paused\x18Z \x01(\bR\rrestorePaused\"i\n" +
 	"\vSharedLimit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x14\n" +
@@ -2169,7 +2385,23 @@ const file_v1_cluster_status_proto_rawDesc = "" +
 	"\x1aTransferLeadershipResponse\"\x16\n" +
 	"\x14FinishUpgradeRequest\"1\n" +
 	"\x15FinishUpgradeResponse\x12\x18\n" +
-	"\aversion\x18\x01 \x01(\rR\aversion\"\x12\n" +
+	"\aversion\x18\x01 \x01(\rR\aversion\"/\n" +
+	"\x14ResumeClusterRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\xcf\x02\n" +
+	"\x15ResumeClusterResponse\x12\x16\n" +
+	"\x06paused\x18\x01 \x01(\bR\x06paused\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12(\n" +
+	"\x10restored_from_ms\x18\x03 \x01(\x03R\x0erestoredFromMs\x12\x16\n" +
+	"\x06tokens\x18\x04 \x03(\tR\x06tokens\x12)\n" +
+	"\x10overdue_timeouts\x18\x05 \x01(\x04R\x0foverdueTimeouts\x126\n" +
+	"\btimeouts\x18\x06 \x03(\v2\x1a.fanfold.v1.OverdueTimeoutR\btimeouts\x12+\n" +
+	"\x11overdue_schedules\x18\a \x01(\x04R\x10overdueSchedules\x12-\n" +
+	"\x12pending_deliveries\x18\b \x01(\x04R\x11pendingDeliveries\"T\n" +
+	"\x0eOverdueTimeout\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
+	"\x03job\x18\x02 \x01(\tR\x03job\x12\x12\n" +
+	"\x04kind\x18\x03 \x01(\tR\x04kind\"\x12\n" +
 	"\x10HashStateRequest\"=\n" +
 	"\x11HashStateResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
@@ -2195,7 +2427,7 @@ func file_v1_cluster_status_proto_rawDescGZIP() []byte {
 	return file_v1_cluster_status_proto_rawDescData
 }
 
-var file_v1_cluster_status_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_v1_cluster_status_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_v1_cluster_status_proto_goTypes = []any{
 	(*ClusterStatusRequest)(nil),       // 0: fanfold.v1.ClusterStatusRequest
 	(*NodeDisk)(nil),                   // 1: fanfold.v1.NodeDisk
@@ -2216,11 +2448,14 @@ var file_v1_cluster_status_proto_goTypes = []any{
 	(*TransferLeadershipResponse)(nil), // 16: fanfold.v1.TransferLeadershipResponse
 	(*FinishUpgradeRequest)(nil),       // 17: fanfold.v1.FinishUpgradeRequest
 	(*FinishUpgradeResponse)(nil),      // 18: fanfold.v1.FinishUpgradeResponse
-	(*HashStateRequest)(nil),           // 19: fanfold.v1.HashStateRequest
-	(*HashStateResponse)(nil),          // 20: fanfold.v1.HashStateResponse
-	(*NodeHashRequest)(nil),            // 21: fanfold.v1.NodeHashRequest
-	(*NodeHashResponse)(nil),           // 22: fanfold.v1.NodeHashResponse
-	(*Protection)(nil),                 // 23: fanfold.v1.Protection
+	(*ResumeClusterRequest)(nil),       // 19: fanfold.v1.ResumeClusterRequest
+	(*ResumeClusterResponse)(nil),      // 20: fanfold.v1.ResumeClusterResponse
+	(*OverdueTimeout)(nil),             // 21: fanfold.v1.OverdueTimeout
+	(*HashStateRequest)(nil),           // 22: fanfold.v1.HashStateRequest
+	(*HashStateResponse)(nil),          // 23: fanfold.v1.HashStateResponse
+	(*NodeHashRequest)(nil),            // 24: fanfold.v1.NodeHashRequest
+	(*NodeHashResponse)(nil),           // 25: fanfold.v1.NodeHashResponse
+	(*Protection)(nil),                 // 26: fanfold.v1.Protection
 }
 var file_v1_cluster_status_proto_depIdxs = []int32{
 	9,  // 0: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
@@ -2232,12 +2467,13 @@ var file_v1_cluster_status_proto_depIdxs = []int32{
 	4,  // 6: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
 	7,  // 7: fanfold.v1.ClusterStatusResponse.safeguards:type_name -> fanfold.v1.NodeSafeguards
 	8,  // 8: fanfold.v1.ClusterStatusResponse.largest:type_name -> fanfold.v1.StoredData
-	23, // 9: fanfold.v1.ClusterStatusResponse.protection:type_name -> fanfold.v1.Protection
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	26, // 9: fanfold.v1.ClusterStatusResponse.protection:type_name -> fanfold.v1.Protection
+	21, // 10: fanfold.v1.ResumeClusterResponse.timeouts:type_name -> fanfold.v1.OverdueTimeout
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_v1_cluster_status_proto_init() }
@@ -2252,7 +2488,7 @@ func file_v1_cluster_status_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_cluster_status_proto_rawDesc), len(file_v1_cluster_status_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

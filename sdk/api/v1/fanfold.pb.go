@@ -6240,7 +6240,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"U\n" +
 	"\x12ListQueuesResponse\x12)\n" +
 	"\x06queues\x18\x01 \x03(\v2\x11.fanfold.v1.QueueR\x06queues\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index2\xb9E\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index2\x8fF\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
@@ -6296,7 +6296,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\n" +
 	"RemoveNode\x12\x1d.fanfold.v1.RemoveNodeRequest\x1a\x1e.fanfold.v1.RemoveNodeResponse\x12c\n" +
 	"\x12TransferLeadership\x12%.fanfold.v1.TransferLeadershipRequest\x1a&.fanfold.v1.TransferLeadershipResponse\x12T\n" +
-	"\rFinishUpgrade\x12 .fanfold.v1.FinishUpgradeRequest\x1a!.fanfold.v1.FinishUpgradeResponse\x12H\n" +
+	"\rFinishUpgrade\x12 .fanfold.v1.FinishUpgradeRequest\x1a!.fanfold.v1.FinishUpgradeResponse\x12T\n" +
+	"\rResumeCluster\x12 .fanfold.v1.ResumeClusterRequest\x1a!.fanfold.v1.ResumeClusterResponse\x12H\n" +
 	"\tHashState\x12\x1c.fanfold.v1.HashStateRequest\x1a\x1d.fanfold.v1.HashStateResponse\x12E\n" +
 	"\bNodeHash\x12\x1b.fanfold.v1.NodeHashRequest\x1a\x1c.fanfold.v1.NodeHashResponse\x12E\n" +
 	"\bGetQueue\x12\x1b.fanfold.v1.GetQueueRequest\x1a\x1c.fanfold.v1.GetQueueResponse\x12E\n" +
@@ -6500,161 +6501,163 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*RemoveNodeRequest)(nil),          // 110: fanfold.v1.RemoveNodeRequest
 	(*TransferLeadershipRequest)(nil),  // 111: fanfold.v1.TransferLeadershipRequest
 	(*FinishUpgradeRequest)(nil),       // 112: fanfold.v1.FinishUpgradeRequest
-	(*HashStateRequest)(nil),           // 113: fanfold.v1.HashStateRequest
-	(*NodeHashRequest)(nil),            // 114: fanfold.v1.NodeHashRequest
-	(*GetQueueRequest)(nil),            // 115: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 116: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 117: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 118: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 119: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 120: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 121: fanfold.v1.PurgeQueueRequest
-	(*DeleteQueueRequest)(nil),         // 122: fanfold.v1.DeleteQueueRequest
-	(*ListLimitsRequest)(nil),          // 123: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 124: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 125: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 126: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 127: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 128: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 129: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 130: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 131: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 132: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 133: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 134: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 135: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 136: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 137: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 138: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 139: fanfold.v1.ListDeadGroupsRequest
-	(*StopRedriveRequest)(nil),         // 140: fanfold.v1.StopRedriveRequest
-	(*StartBulkRequest)(nil),           // 141: fanfold.v1.StartBulkRequest
-	(*PreviewBulkRequest)(nil),         // 142: fanfold.v1.PreviewBulkRequest
-	(*ListBulksRequest)(nil),           // 143: fanfold.v1.ListBulksRequest
-	(*DiscardJobRequest)(nil),          // 144: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 145: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 146: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 147: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 148: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 149: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 150: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 151: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 152: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 153: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 154: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 155: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 156: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 157: fanfold.v1.ReplayDeliveryRequest
-	(*RetryDeliveriesNowRequest)(nil),  // 158: fanfold.v1.RetryDeliveriesNowRequest
-	(*SaveTaskRequest)(nil),            // 159: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 160: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 161: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 162: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 163: fanfold.v1.ListSavedRequest
-	(*ListJournalRequest)(nil),         // 164: fanfold.v1.ListJournalRequest
-	(*ListLogsRequest)(nil),            // 165: fanfold.v1.ListLogsRequest
-	(*AppendStreamRequest)(nil),        // 166: fanfold.v1.AppendStreamRequest
-	(*ReadStreamRequest)(nil),          // 167: fanfold.v1.ReadStreamRequest
-	(*ExplainTaskRequest)(nil),         // 168: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 169: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 170: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 171: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 172: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 173: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 174: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 175: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 176: fanfold.v1.DeleteNamespaceRequest
-	(*PurgeRepliesRequest)(nil),        // 177: fanfold.v1.PurgeRepliesRequest
-	(*CountJobsResponse)(nil),          // 178: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 179: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 180: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 181: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 182: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 183: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 184: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 185: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 186: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 187: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 188: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 189: fanfold.v1.RollJobsResponse
-	(*AnnounceWorkflowsResponse)(nil),  // 190: fanfold.v1.AnnounceWorkflowsResponse
-	(*ListWorkflowsResponse)(nil),      // 191: fanfold.v1.ListWorkflowsResponse
-	(*GetWorkflowResponse)(nil),        // 192: fanfold.v1.GetWorkflowResponse
-	(*DescribeSignalResponse)(nil),     // 193: fanfold.v1.DescribeSignalResponse
-	(*DeleteWorkflowResponse)(nil),     // 194: fanfold.v1.DeleteWorkflowResponse
-	(*ListVersionsResponse)(nil),       // 195: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 196: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 197: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 198: fanfold.v1.CreateLinkResponse
-	(*ClusterStatusResponse)(nil),      // 199: fanfold.v1.ClusterStatusResponse
-	(*AddNodeResponse)(nil),            // 200: fanfold.v1.AddNodeResponse
-	(*RemoveNodeResponse)(nil),         // 201: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipResponse)(nil), // 202: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeResponse)(nil),      // 203: fanfold.v1.FinishUpgradeResponse
-	(*HashStateResponse)(nil),          // 204: fanfold.v1.HashStateResponse
-	(*NodeHashResponse)(nil),           // 205: fanfold.v1.NodeHashResponse
-	(*GetQueueResponse)(nil),           // 206: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 207: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 208: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 209: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 210: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 211: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 212: fanfold.v1.PurgeQueueResponse
-	(*DeleteQueueResponse)(nil),        // 213: fanfold.v1.DeleteQueueResponse
-	(*ListLimitsResponse)(nil),         // 214: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 215: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 216: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 217: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 218: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 219: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 220: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 221: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 222: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 223: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 224: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 225: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 226: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 227: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 228: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 229: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 230: fanfold.v1.ListDeadGroupsResponse
-	(*StopRedriveResponse)(nil),        // 231: fanfold.v1.StopRedriveResponse
-	(*StartBulkResponse)(nil),          // 232: fanfold.v1.StartBulkResponse
-	(*PreviewBulkResponse)(nil),        // 233: fanfold.v1.PreviewBulkResponse
-	(*ListBulksResponse)(nil),          // 234: fanfold.v1.ListBulksResponse
-	(*DiscardJobResponse)(nil),         // 235: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 236: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 237: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 238: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 239: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 240: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 241: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 242: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 243: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 244: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 245: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 246: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 247: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 248: fanfold.v1.ReplayDeliveryResponse
-	(*RetryDeliveriesNowResponse)(nil), // 249: fanfold.v1.RetryDeliveriesNowResponse
-	(*SaveTaskResponse)(nil),           // 250: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 251: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 252: fanfold.v1.KnownJobsResponse
-	(*ListSavedResponse)(nil),          // 253: fanfold.v1.ListSavedResponse
-	(*ListJournalResponse)(nil),        // 254: fanfold.v1.ListJournalResponse
-	(*ListLogsResponse)(nil),           // 255: fanfold.v1.ListLogsResponse
-	(*AppendStreamResponse)(nil),       // 256: fanfold.v1.AppendStreamResponse
-	(*ReadStreamResponse)(nil),         // 257: fanfold.v1.ReadStreamResponse
-	(*ExplainTaskResponse)(nil),        // 258: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 259: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 260: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 261: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 262: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 263: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 264: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 265: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 266: fanfold.v1.DeleteNamespaceResponse
-	(*PurgeRepliesResponse)(nil),       // 267: fanfold.v1.PurgeRepliesResponse
+	(*ResumeClusterRequest)(nil),       // 113: fanfold.v1.ResumeClusterRequest
+	(*HashStateRequest)(nil),           // 114: fanfold.v1.HashStateRequest
+	(*NodeHashRequest)(nil),            // 115: fanfold.v1.NodeHashRequest
+	(*GetQueueRequest)(nil),            // 116: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 117: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 118: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 119: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 120: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 121: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 122: fanfold.v1.PurgeQueueRequest
+	(*DeleteQueueRequest)(nil),         // 123: fanfold.v1.DeleteQueueRequest
+	(*ListLimitsRequest)(nil),          // 124: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 125: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 126: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 127: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 128: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 129: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 130: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 131: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 132: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 133: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 134: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 135: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 136: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 137: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 138: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 139: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 140: fanfold.v1.ListDeadGroupsRequest
+	(*StopRedriveRequest)(nil),         // 141: fanfold.v1.StopRedriveRequest
+	(*StartBulkRequest)(nil),           // 142: fanfold.v1.StartBulkRequest
+	(*PreviewBulkRequest)(nil),         // 143: fanfold.v1.PreviewBulkRequest
+	(*ListBulksRequest)(nil),           // 144: fanfold.v1.ListBulksRequest
+	(*DiscardJobRequest)(nil),          // 145: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 146: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 147: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 148: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 149: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 150: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 151: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 152: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 153: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 154: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 155: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 156: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 157: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 158: fanfold.v1.ReplayDeliveryRequest
+	(*RetryDeliveriesNowRequest)(nil),  // 159: fanfold.v1.RetryDeliveriesNowRequest
+	(*SaveTaskRequest)(nil),            // 160: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 161: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 162: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 163: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 164: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 165: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 166: fanfold.v1.ListLogsRequest
+	(*AppendStreamRequest)(nil),        // 167: fanfold.v1.AppendStreamRequest
+	(*ReadStreamRequest)(nil),          // 168: fanfold.v1.ReadStreamRequest
+	(*ExplainTaskRequest)(nil),         // 169: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 170: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 171: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 172: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 173: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 174: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 175: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 176: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 177: fanfold.v1.DeleteNamespaceRequest
+	(*PurgeRepliesRequest)(nil),        // 178: fanfold.v1.PurgeRepliesRequest
+	(*CountJobsResponse)(nil),          // 179: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 180: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 181: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 182: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 183: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 184: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 185: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 186: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 187: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 188: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 189: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 190: fanfold.v1.RollJobsResponse
+	(*AnnounceWorkflowsResponse)(nil),  // 191: fanfold.v1.AnnounceWorkflowsResponse
+	(*ListWorkflowsResponse)(nil),      // 192: fanfold.v1.ListWorkflowsResponse
+	(*GetWorkflowResponse)(nil),        // 193: fanfold.v1.GetWorkflowResponse
+	(*DescribeSignalResponse)(nil),     // 194: fanfold.v1.DescribeSignalResponse
+	(*DeleteWorkflowResponse)(nil),     // 195: fanfold.v1.DeleteWorkflowResponse
+	(*ListVersionsResponse)(nil),       // 196: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 197: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 198: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 199: fanfold.v1.CreateLinkResponse
+	(*ClusterStatusResponse)(nil),      // 200: fanfold.v1.ClusterStatusResponse
+	(*AddNodeResponse)(nil),            // 201: fanfold.v1.AddNodeResponse
+	(*RemoveNodeResponse)(nil),         // 202: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipResponse)(nil), // 203: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeResponse)(nil),      // 204: fanfold.v1.FinishUpgradeResponse
+	(*ResumeClusterResponse)(nil),      // 205: fanfold.v1.ResumeClusterResponse
+	(*HashStateResponse)(nil),          // 206: fanfold.v1.HashStateResponse
+	(*NodeHashResponse)(nil),           // 207: fanfold.v1.NodeHashResponse
+	(*GetQueueResponse)(nil),           // 208: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 209: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 210: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 211: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 212: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 213: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 214: fanfold.v1.PurgeQueueResponse
+	(*DeleteQueueResponse)(nil),        // 215: fanfold.v1.DeleteQueueResponse
+	(*ListLimitsResponse)(nil),         // 216: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 217: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 218: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 219: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 220: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 221: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 222: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 223: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 224: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 225: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 226: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 227: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 228: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 229: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 230: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 231: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 232: fanfold.v1.ListDeadGroupsResponse
+	(*StopRedriveResponse)(nil),        // 233: fanfold.v1.StopRedriveResponse
+	(*StartBulkResponse)(nil),          // 234: fanfold.v1.StartBulkResponse
+	(*PreviewBulkResponse)(nil),        // 235: fanfold.v1.PreviewBulkResponse
+	(*ListBulksResponse)(nil),          // 236: fanfold.v1.ListBulksResponse
+	(*DiscardJobResponse)(nil),         // 237: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 238: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 239: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 240: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 241: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 242: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 243: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 244: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 245: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 246: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 247: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 248: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 249: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 250: fanfold.v1.ReplayDeliveryResponse
+	(*RetryDeliveriesNowResponse)(nil), // 251: fanfold.v1.RetryDeliveriesNowResponse
+	(*SaveTaskResponse)(nil),           // 252: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 253: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 254: fanfold.v1.KnownJobsResponse
+	(*ListSavedResponse)(nil),          // 255: fanfold.v1.ListSavedResponse
+	(*ListJournalResponse)(nil),        // 256: fanfold.v1.ListJournalResponse
+	(*ListLogsResponse)(nil),           // 257: fanfold.v1.ListLogsResponse
+	(*AppendStreamResponse)(nil),       // 258: fanfold.v1.AppendStreamResponse
+	(*ReadStreamResponse)(nil),         // 259: fanfold.v1.ReadStreamResponse
+	(*ExplainTaskResponse)(nil),        // 260: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 261: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 262: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 263: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 264: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 265: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 266: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 267: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 268: fanfold.v1.DeleteNamespaceResponse
+	(*PurgeRepliesResponse)(nil),       // 269: fanfold.v1.PurgeRepliesResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
 	66,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
@@ -6804,186 +6807,188 @@ var file_v1_fanfold_proto_depIdxs = []int32{
 	110, // 144: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
 	111, // 145: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
 	112, // 146: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	113, // 147: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	114, // 148: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	115, // 149: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	116, // 150: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	117, // 151: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	118, // 152: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	119, // 153: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	120, // 154: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	121, // 155: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	122, // 156: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
-	123, // 157: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	124, // 158: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	125, // 159: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	126, // 160: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	127, // 161: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	128, // 162: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	129, // 163: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	130, // 164: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	131, // 165: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	132, // 166: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	133, // 167: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	134, // 168: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	135, // 169: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	136, // 170: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	137, // 171: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	138, // 172: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	139, // 173: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	140, // 174: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	141, // 175: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
-	142, // 176: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
-	143, // 177: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
-	144, // 178: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	145, // 179: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	146, // 180: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	147, // 181: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	148, // 182: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	149, // 183: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	150, // 184: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	151, // 185: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	152, // 186: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	153, // 187: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	154, // 188: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	155, // 189: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	156, // 190: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	157, // 191: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	158, // 192: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
-	159, // 193: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	160, // 194: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	161, // 195: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	162, // 196: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	163, // 197: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	164, // 198: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	165, // 199: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	166, // 200: fanfold.v1.Fanfold.AppendStream:input_type -> fanfold.v1.AppendStreamRequest
-	167, // 201: fanfold.v1.Fanfold.ReadStream:input_type -> fanfold.v1.ReadStreamRequest
-	168, // 202: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	169, // 203: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	170, // 204: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	171, // 205: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	172, // 206: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	173, // 207: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	174, // 208: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	175, // 209: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	176, // 210: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	177, // 211: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
-	1,   // 212: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 213: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 214: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	11,  // 215: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	17,  // 216: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
-	18,  // 217: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	178, // 218: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	179, // 219: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	180, // 220: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	181, // 221: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	20,  // 222: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	23,  // 223: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	25,  // 224: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	27,  // 225: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	27,  // 226: fanfold.v1.Fanfold.RetryJobWithInput:output_type -> fanfold.v1.RetryJobResponse
-	182, // 227: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	29,  // 228: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	183, // 229: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	184, // 230: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	185, // 231: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	186, // 232: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	187, // 233: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	188, // 234: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	189, // 235: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	190, // 236: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
-	191, // 237: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
-	192, // 238: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
-	193, // 239: fanfold.v1.Fanfold.DescribeSignal:output_type -> fanfold.v1.DescribeSignalResponse
-	194, // 240: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
-	195, // 241: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	196, // 242: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	197, // 243: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	9,   // 244: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	198, // 245: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	31,  // 246: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	33,  // 247: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	35,  // 248: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	47,  // 249: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	47,  // 250: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	47,  // 251: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 252: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	56,  // 253: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	59,  // 254: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	199, // 255: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	200, // 256: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	201, // 257: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	202, // 258: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	203, // 259: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	204, // 260: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	205, // 261: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	206, // 262: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	207, // 263: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	208, // 264: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	209, // 265: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	210, // 266: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	211, // 267: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	212, // 268: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	213, // 269: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
-	214, // 270: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	215, // 271: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	216, // 272: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	217, // 273: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	218, // 274: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	219, // 275: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	220, // 276: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	221, // 277: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	222, // 278: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	223, // 279: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	224, // 280: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	225, // 281: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	226, // 282: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	227, // 283: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	228, // 284: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	229, // 285: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	230, // 286: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	231, // 287: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	232, // 288: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
-	233, // 289: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
-	234, // 290: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
-	235, // 291: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	236, // 292: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	237, // 293: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	238, // 294: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	239, // 295: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	240, // 296: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	241, // 297: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	242, // 298: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	243, // 299: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	244, // 300: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	245, // 301: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	246, // 302: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	247, // 303: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	248, // 304: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	249, // 305: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
-	250, // 306: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	251, // 307: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	252, // 308: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	75,  // 309: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	253, // 310: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	254, // 311: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	255, // 312: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	256, // 313: fanfold.v1.Fanfold.AppendStream:output_type -> fanfold.v1.AppendStreamResponse
-	257, // 314: fanfold.v1.Fanfold.ReadStream:output_type -> fanfold.v1.ReadStreamResponse
-	258, // 315: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	259, // 316: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	260, // 317: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	261, // 318: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	262, // 319: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	263, // 320: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	264, // 321: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	265, // 322: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	266, // 323: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	267, // 324: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
-	212, // [212:325] is the sub-list for method output_type
-	99,  // [99:212] is the sub-list for method input_type
+	113, // 147: fanfold.v1.Fanfold.ResumeCluster:input_type -> fanfold.v1.ResumeClusterRequest
+	114, // 148: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	115, // 149: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	116, // 150: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	117, // 151: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	118, // 152: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	119, // 153: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	120, // 154: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	121, // 155: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	122, // 156: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	123, // 157: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
+	124, // 158: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	125, // 159: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	126, // 160: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	127, // 161: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	128, // 162: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	129, // 163: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	130, // 164: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	131, // 165: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	132, // 166: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	133, // 167: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	134, // 168: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	135, // 169: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	136, // 170: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	137, // 171: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	138, // 172: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	139, // 173: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	140, // 174: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	141, // 175: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	142, // 176: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
+	143, // 177: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
+	144, // 178: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
+	145, // 179: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	146, // 180: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	147, // 181: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	148, // 182: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	149, // 183: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	150, // 184: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	151, // 185: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	152, // 186: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	153, // 187: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	154, // 188: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	155, // 189: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	156, // 190: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	157, // 191: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	158, // 192: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	159, // 193: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
+	160, // 194: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	161, // 195: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	162, // 196: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	163, // 197: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	164, // 198: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	165, // 199: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	166, // 200: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	167, // 201: fanfold.v1.Fanfold.AppendStream:input_type -> fanfold.v1.AppendStreamRequest
+	168, // 202: fanfold.v1.Fanfold.ReadStream:input_type -> fanfold.v1.ReadStreamRequest
+	169, // 203: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	170, // 204: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	171, // 205: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	172, // 206: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	173, // 207: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	174, // 208: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	175, // 209: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	176, // 210: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	177, // 211: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	178, // 212: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
+	1,   // 213: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 214: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 215: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 216: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	17,  // 217: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
+	18,  // 218: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	179, // 219: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	180, // 220: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	181, // 221: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	182, // 222: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	20,  // 223: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	23,  // 224: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	25,  // 225: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	27,  // 226: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	27,  // 227: fanfold.v1.Fanfold.RetryJobWithInput:output_type -> fanfold.v1.RetryJobResponse
+	183, // 228: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	29,  // 229: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	184, // 230: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	185, // 231: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	186, // 232: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	187, // 233: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	188, // 234: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	189, // 235: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	190, // 236: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	191, // 237: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
+	192, // 238: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
+	193, // 239: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
+	194, // 240: fanfold.v1.Fanfold.DescribeSignal:output_type -> fanfold.v1.DescribeSignalResponse
+	195, // 241: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
+	196, // 242: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	197, // 243: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	198, // 244: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 245: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	199, // 246: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	31,  // 247: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	33,  // 248: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	35,  // 249: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	47,  // 250: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	47,  // 251: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	47,  // 252: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 253: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	56,  // 254: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	59,  // 255: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	200, // 256: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	201, // 257: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	202, // 258: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	203, // 259: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	204, // 260: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	205, // 261: fanfold.v1.Fanfold.ResumeCluster:output_type -> fanfold.v1.ResumeClusterResponse
+	206, // 262: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	207, // 263: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	208, // 264: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	209, // 265: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	210, // 266: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	211, // 267: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	212, // 268: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	213, // 269: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	214, // 270: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	215, // 271: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
+	216, // 272: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	217, // 273: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	218, // 274: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	219, // 275: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	220, // 276: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	221, // 277: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	222, // 278: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	223, // 279: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	224, // 280: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	225, // 281: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	226, // 282: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	227, // 283: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	228, // 284: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	229, // 285: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	230, // 286: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	231, // 287: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	232, // 288: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	233, // 289: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	234, // 290: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
+	235, // 291: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
+	236, // 292: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
+	237, // 293: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	238, // 294: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	239, // 295: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	240, // 296: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	241, // 297: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	242, // 298: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	243, // 299: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	244, // 300: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	245, // 301: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	246, // 302: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	247, // 303: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	248, // 304: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	249, // 305: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	250, // 306: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	251, // 307: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
+	252, // 308: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	253, // 309: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	254, // 310: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	75,  // 311: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	255, // 312: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	256, // 313: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	257, // 314: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	258, // 315: fanfold.v1.Fanfold.AppendStream:output_type -> fanfold.v1.AppendStreamResponse
+	259, // 316: fanfold.v1.Fanfold.ReadStream:output_type -> fanfold.v1.ReadStreamResponse
+	260, // 317: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	261, // 318: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	262, // 319: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	263, // 320: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	264, // 321: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	265, // 322: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	266, // 323: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	267, // 324: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	268, // 325: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	269, // 326: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
+	213, // [213:327] is the sub-list for method output_type
+	99,  // [99:213] is the sub-list for method input_type
 	99,  // [99:99] is the sub-list for extension type_name
 	99,  // [99:99] is the sub-list for extension extendee
 	0,   // [0:99] is the sub-list for field type_name

@@ -21,7 +21,7 @@ _WITHOUT = {
     "PutChunk", "SaveTask", "TellJob", "AppendStream", "SetBudget", "GetBudget",
     "ClusterStatus", "AddNode", "RemoveNode", "TransferLeadership", "FinishUpgrade",
     "HashState", "NodeHash", "CreateToken", "ListTokens", "DeleteToken",
-    "SetNamespace", "GetNamespace", "ListNamespaces", "DeleteNamespace",
+    "SetNamespace", "GetNamespace", "ListNamespaces", "DeleteNamespace", "ResumeCluster",
 }
 # fmt: on
 

@@ -115,7 +115,7 @@ func (a *approvals) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				Title: "Invalid answer", Note: "Go back and choose one of the buttons.", Again: true, status: http.StatusBadRequest,
 			})
 			return
-		case leads && answer > 0 && eng.CheckUpgraded() != nil: // a rejected answer would count as too late
+		case leads && answer > 0 && eng.CheckRunning() != nil: // a rejected answer would count as too late
 			a.show(w, busy)
 			return
 		case leads:

@@ -189,7 +189,7 @@ func (rc *receiver) try(ctx context.Context, m *message, r *http.Request) *reply
 
 // receive verifies a webhook and turns it into a job or a signal.
 func (rc *receiver) receive(ctx context.Context, eng *engine.Engine, in *message, h http.Header) (*receipt, error) {
-	if err := eng.CheckUpgraded(); err != nil {
+	if err := eng.CheckRunning(); err != nil {
 		return nil, err
 	}
 	if r := eng.Refuses(); r != nil {

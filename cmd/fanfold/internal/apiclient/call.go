@@ -26,7 +26,8 @@ var errNoResponse = errors.New("no response")
 func extraTime(request any) time.Duration {
 	switch q := request.(type) {
 	case *apiv1.HashStateRequest, *apiv1.AddNodeRequest, *apiv1.RemoveNodeRequest, *apiv1.TransferLeadershipRequest,
-		*apiv1.FinishUpgradeRequest, *apiv1.PurgeQueueRequest, *apiv1.BackfillScheduleRequest:
+		*apiv1.FinishUpgradeRequest, *apiv1.PurgeQueueRequest, *apiv1.BackfillScheduleRequest,
+		*apiv1.ResumeClusterRequest:
 		return slowCallTimeout
 	case *apiv1.GetNamespaceRequest:
 		if q.GetStorage() {

@@ -23,7 +23,8 @@ func transient(err error) bool {
 	if info := wire.ErrorInfo(err); info != nil {
 		switch info.GetCode() {
 		case "NOT_LEADER", "NO_LEADER", "OUTCOME_UNKNOWN", "OVERLOADED":
-			return info.GetSubcode() != subcode.UpgradeUnfinished // the user is who would have to act
+			// The user is who would have to act.
+			return info.GetSubcode() != subcode.UpgradeUnfinished && info.GetSubcode() != subcode.ClusterPaused
 		}
 		return false
 	}
@@ -148,6 +149,9 @@ func Refused(info *apiv1.ErrorInfo) error {
 	case "NOT_ENDED":
 		return exit.With(exit.Conflict, "wait for it with `fanfold job watch`, or stop it with `fanfold job cancel`", err)
 	case "NO_LEADER", "NOT_LEADER":
+		if info.GetSubcode() == subcode.ClusterPaused {
+			return exit.With(exit.Conflict, "", err) // the message says what to do
+		}
 		if info.GetSubcode() == subcode.UpgradeUnfinished {
 			return exit.With(exit.Conflict,
 				"that cannot be undone: take a backup first, and see docs/upgrade-older.md for the effect on jobs", err)

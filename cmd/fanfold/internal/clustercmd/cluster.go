@@ -17,7 +17,8 @@ import (
 func clusterCmd(a *cli.App) *cobra.Command {
 	cmd := cli.Group("cluster", "Inspect the cluster and manage its membership", clusterStatusCmd(a),
 		clusterHashCmd(a), clusterAddCmd(a),
-		clusterRemoveCmd(a), clusterReplaceCmd(a), clusterTransferCmd(a), clusterBudgetCmd(a), clusterUpgradeCmd(a))
+		clusterRemoveCmd(a), clusterReplaceCmd(a), clusterTransferCmd(a), clusterBudgetCmd(a), clusterUpgradeCmd(a),
+		clusterResumeCmd(a))
 	cmd.Example = cli.Examples(
 		"fanfold cluster status",
 		"fanfold cluster replace n3 --by n4",
@@ -52,6 +53,9 @@ func StatusTable(rows *output.Rows, s *apiv1.ClusterStatusResponse) {
 	rows.Add("leader", output.Dash(s.GetLeaderId()))
 	if why := s.GetSafeguards().GetBlocked(); why != "" {
 		rows.Add("blocked", why)
+	}
+	if s.GetRestorePaused() {
+		rows.Add("paused", "since it was restored from a backup: see `fanfold doctor`")
 	}
 	if absent := s.GetAbsentFounders(); len(absent) > 0 {
 		rows.Add("bootstrap", "waiting for "+strings.Join(absent, ", "))

@@ -42,7 +42,10 @@ If a restore is interrupted, repeat it. No node starts from the directory until 
 
 The result is a new cluster that knows nothing of what happened after the backup: jobs that
 finished since then run again, and jobs submitted since then are lost. Stop the remaining nodes
-of the old cluster first, or both clusters will run the same jobs.`,
+of the old cluster first, or both clusters will run the same jobs.
+
+The new cluster starts paused: it serves reads and administration, but accepts and runs no jobs,
+sends no webhooks and deletes nothing until "fanfold cluster resume".`,
 		Example: cli.Examples(
 			"fanfold restore /backups/ --secret-file /etc/fanfold/secret --id a --data /var/lib/fanfold",
 			"fanfold restore /backups/ --data restored --peers $PEERS",
@@ -71,7 +74,6 @@ of the old cluster first, or both clusters will run the same jobs.`,
 				return cli.NodeError(err)
 			}
 			var done cluster.Restored
-			var tokens *fsm.Tokens
 			var version uint32
 			var missingFiles error
 			v, err := readBackup(cmd.Context(), a, args[0], from,
@@ -81,7 +83,6 @@ of the old cluster first, or both clusters will run the same jobs.`,
 						if err != nil {
 							return reached, err
 						}
-						tokens = m.Tokens()
 						version = m.Version()
 						// Here, an interruption still leaves the restore unfinished.
 						missingFiles = restoreFiles(cmd.Context(), v, m.ClusterID())
@@ -95,7 +96,9 @@ of the old cluster first, or both clusters will run the same jobs.`,
 			}
 			v.Note("restored to %s as new cluster %s, from the state of cluster %s at %s", f.DataDir, done.Cluster,
 				done.Before, done.At.Format(time.RFC3339))
-			v.Note("%s", restoredAccess(tokens, done.At, f.HasSecret))
+			v.Note("%s", restoredAccess(done.Pending.GetTokens(), done.At, f.HasSecret))
+			a.Note("the cluster starts paused: it accepts and runs no jobs, sends no webhooks and deletes nothing")
+			notePending(a, done.Pending)
 			for _, step := range stepsAfterRestore(f, peers) {
 				v.Note("next: %s", step)
 			}
@@ -103,6 +106,8 @@ of the old cluster first, or both clusters will run the same jobs.`,
 				v.Note("next: run `fanfold cluster upgrade finish`: the backup is of cluster version %d, and this "+
 					"release runs no jobs below version %d; see docs/upgrade-older.md", version, engine.MinVersion)
 			}
+			v.Note("next: %s", resumeStep(f))
+			v.Note("next: give scheduled and continuous backups a new file name or destination")
 			return missingFiles
 		},
 	}
@@ -158,13 +163,20 @@ func stepsAfterRestore(f cluster.Restore, peers []string) (steps []string) {
 	return steps
 }
 
+// resumeStep says how to resume the restored cluster.
+func resumeStep(f cluster.Restore) string {
+	if len(f.Peers) > 0 {
+		return engine.ResumeAdvice("--address", f.Peers[0].APIAddress)
+	}
+	return engine.ResumeAdvice("--data", f.DataDir) + "; once the node runs, give its address instead of --data"
+}
+
 // maxNamedTokens limits the token names in the output of a restore.
 const maxNamedTokens = 20
 
 // restoredAccess says who can use a restored cluster. The backup cannot know which tokens were
 // created or revoked after it, so the operator has to check.
-func restoredAccess(tokens *fsm.Tokens, at time.Time, hasSecret bool) string {
-	all := tokens.List()
+func restoredAccess(all []string, at time.Time, hasSecret bool) string {
 	if len(all) == 0 && hasSecret {
 		return "the restored cluster has no tokens: nodes with --secret-file admit only commands with the secret, " +
 			"until you run `fanfold token create`"
@@ -173,9 +185,13 @@ func restoredAccess(tokens *fsm.Tokens, at time.Time, hasSecret bool) string {
 		return "the restored cluster has no tokens, so it requires none: if the old cluster got its first token after " +
 			at.Format(time.RFC3339) + ", run `fanfold token create` before you expose this one"
 	}
+	return restoredTokens(all, at)
+}
+
+func restoredTokens(all []string, at time.Time) string {
 	var names []string
-	for _, t := range all[:min(len(all), maxNamedTokens)] {
-		names = append(names, output.OneLine(t.Name))
+	for _, name := range all[:min(len(all), maxNamedTokens)] {
+		names = append(names, output.OneLine(name))
 	}
 	if more := len(all) - len(names); more > 0 {
 		names = append(names, fmt.Sprintf("and %d more", more))

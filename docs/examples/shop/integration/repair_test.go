@@ -299,6 +299,7 @@ func TestRepair_ARestoredClusterFindsTheRecords(t *testing.T) {
 func restoreNode(t *testing.T, backup string) string {
 	data := filepath.Join(t.TempDir(), "restored")
 	execute(exec.Command(*binary, "restore", backup, "--id", "restored", "--data", data))
+	execute(exec.Command(*binary, "cluster", "resume", "--data", data, "--yes"))
 	address := ports(1)
 	node := exec.Command(*binary, "server", "--id", "restored", "--data", data, "--api", address, "--raft", ports(1))
 	check(node.Start())

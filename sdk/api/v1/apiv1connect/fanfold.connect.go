@@ -138,6 +138,8 @@ const (
 	FanfoldTransferLeadershipProcedure = "/fanfold.v1.Fanfold/TransferLeadership"
 	// FanfoldFinishUpgradeProcedure is the fully-qualified name of the Fanfold's FinishUpgrade RPC.
 	FanfoldFinishUpgradeProcedure = "/fanfold.v1.Fanfold/FinishUpgrade"
+	// FanfoldResumeClusterProcedure is the fully-qualified name of the Fanfold's ResumeCluster RPC.
+	FanfoldResumeClusterProcedure = "/fanfold.v1.Fanfold/ResumeCluster"
 	// FanfoldHashStateProcedure is the fully-qualified name of the Fanfold's HashState RPC.
 	FanfoldHashStateProcedure = "/fanfold.v1.Fanfold/HashState"
 	// FanfoldNodeHashProcedure is the fully-qualified name of the Fanfold's NodeHash RPC.
@@ -383,6 +385,9 @@ type FanfoldClient interface {
 	// FinishUpgrade raises the cluster version to the newest that the nodes support, which enables
 	// its features. It cannot be reversed.
 	FinishUpgrade(context.Context, *v1.FinishUpgradeRequest) (*v1.FinishUpgradeResponse, error)
+	// ResumeCluster ends the pause with which a restored cluster starts. It cannot be reversed, and
+	// does nothing to a cluster that is not paused.
+	ResumeCluster(context.Context, *v1.ResumeClusterRequest) (*v1.ResumeClusterResponse, error)
 	// HashState writes a marker to the log, at which every replica computes its state hash. It
 	// returns the hash of the responding node.
 	HashState(context.Context, *v1.HashStateRequest) (*v1.HashStateResponse, error)
@@ -808,6 +813,12 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+FanfoldFinishUpgradeProcedure,
 			connect.WithSchema(fanfoldMethods.ByName("FinishUpgrade")),
+			connect.WithClientOptions(opts...),
+		),
+		resumeCluster: connect.NewClient[v1.ResumeClusterRequest, v1.ResumeClusterResponse](
+			httpClient,
+			baseURL+FanfoldResumeClusterProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("ResumeCluster")),
 			connect.WithClientOptions(opts...),
 		),
 		hashState: connect.NewClient[v1.HashStateRequest, v1.HashStateResponse](
@@ -1253,6 +1264,7 @@ type fanfoldClient struct {
 	removeNode         *connect.Client[v1.RemoveNodeRequest, v1.RemoveNodeResponse]
 	transferLeadership *connect.Client[v1.TransferLeadershipRequest, v1.TransferLeadershipResponse]
 	finishUpgrade      *connect.Client[v1.FinishUpgradeRequest, v1.FinishUpgradeResponse]
+	resumeCluster      *connect.Client[v1.ResumeClusterRequest, v1.ResumeClusterResponse]
 	hashState          *connect.Client[v1.HashStateRequest, v1.HashStateResponse]
 	nodeHash           *connect.Client[v1.NodeHashRequest, v1.NodeHashResponse]
 	getQueue           *connect.Client[v1.GetQueueRequest, v1.GetQueueResponse]
@@ -1726,6 +1738,15 @@ func (c *fanfoldClient) TransferLeadership(ctx context.Context, req *v1.Transfer
 // FinishUpgrade calls fanfold.v1.Fanfold.FinishUpgrade.
 func (c *fanfoldClient) FinishUpgrade(ctx context.Context, req *v1.FinishUpgradeRequest) (*v1.FinishUpgradeResponse, error) {
 	response, err := c.finishUpgrade.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ResumeCluster calls fanfold.v1.Fanfold.ResumeCluster.
+func (c *fanfoldClient) ResumeCluster(ctx context.Context, req *v1.ResumeClusterRequest) (*v1.ResumeClusterResponse, error) {
+	response, err := c.resumeCluster.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -2428,6 +2449,9 @@ type FanfoldHandler interface {
 	// FinishUpgrade raises the cluster version to the newest that the nodes support, which enables
 	// its features. It cannot be reversed.
 	FinishUpgrade(context.Context, *v1.FinishUpgradeRequest) (*v1.FinishUpgradeResponse, error)
+	// ResumeCluster ends the pause with which a restored cluster starts. It cannot be reversed, and
+	// does nothing to a cluster that is not paused.
+	ResumeCluster(context.Context, *v1.ResumeClusterRequest) (*v1.ResumeClusterResponse, error)
 	// HashState writes a marker to the log, at which every replica computes its state hash. It
 	// returns the hash of the responding node.
 	HashState(context.Context, *v1.HashStateRequest) (*v1.HashStateResponse, error)
@@ -2849,6 +2873,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		FanfoldFinishUpgradeProcedure,
 		svc.FinishUpgrade,
 		connect.WithSchema(fanfoldMethods.ByName("FinishUpgrade")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldResumeClusterHandler := connect.NewUnaryHandlerSimple(
+		FanfoldResumeClusterProcedure,
+		svc.ResumeCluster,
+		connect.WithSchema(fanfoldMethods.ByName("ResumeCluster")),
 		connect.WithHandlerOptions(opts...),
 	)
 	fanfoldHashStateHandler := connect.NewUnaryHandlerSimple(
@@ -3339,6 +3369,8 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldTransferLeadershipHandler.ServeHTTP(w, r)
 		case FanfoldFinishUpgradeProcedure:
 			fanfoldFinishUpgradeHandler.ServeHTTP(w, r)
+		case FanfoldResumeClusterProcedure:
+			fanfoldResumeClusterHandler.ServeHTTP(w, r)
 		case FanfoldHashStateProcedure:
 			fanfoldHashStateHandler.ServeHTTP(w, r)
 		case FanfoldNodeHashProcedure:
@@ -3668,6 +3700,10 @@ func (UnimplementedFanfoldHandler) TransferLeadership(context.Context, *v1.Trans
 
 func (UnimplementedFanfoldHandler) FinishUpgrade(context.Context, *v1.FinishUpgradeRequest) (*v1.FinishUpgradeResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.FinishUpgrade is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) ResumeCluster(context.Context, *v1.ResumeClusterRequest) (*v1.ResumeClusterResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ResumeCluster is not implemented"))
 }
 
 func (UnimplementedFanfoldHandler) HashState(context.Context, *v1.HashStateRequest) (*v1.HashStateResponse, error) {

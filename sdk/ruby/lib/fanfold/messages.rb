@@ -8,7 +8,7 @@ module Fanfold
     NESTED = { /^SubmitJobs/ => :jobs, /^SetSchedule/ => :schedule, /^PollWork/ => :hello, /Limit$/ => :limit,
                /(Queue|Webhook)$/ => :name }.freeze
     WITHOUT = /Budget|Node|Token|Namespace|PutChunk|SaveTask|TellJob|Append|ClusterStatus|Leadership|FinishUpgrade|
-               HashState/x
+               HashState|ResumeCluster/x
 
     class << self
       def base64(bytes) = [bytes].pack("m0")

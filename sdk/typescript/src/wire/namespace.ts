@@ -6,7 +6,7 @@ const nested: [RegExp, string][] = [
   [/Limit$/, "limit"],
   [/(Queue|Webhook)$/, "name"],
 ];
-const without = /Budget|Node|Token|Namespace|Append|^(PutChunk|SaveTask|TellJob|ClusterStatus|TransferLeadership|FinishUpgrade|HashState)$/;
+const without = /Budget|Node|Token|Namespace|Append|^(PutChunk|SaveTask|TellJob|ClusterStatus|TransferLeadership|FinishUpgrade|ResumeCluster|HashState)$/;
 
 /** Puts a client's namespace into a request that names none. */
 export function inNamespace(method: string, request: object, namespace: string): object {
