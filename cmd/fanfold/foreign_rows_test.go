@@ -140,7 +140,9 @@ func repairRows() []foreignRow {
 		covers:  []string{"cluster resume --data"},
 		before:  steps(backUp, inProcess("restore $DIR/b/ --id n1 --data $DIR/data").toEnd),
 		foreign: below("data", "notes.txt"),
-		act:     steps(inProcess("cluster resume --data $DIR/data --yes").toEnd),
+		act: steps(inProcess("cluster resume --data $DIR/data --yes").toEnd,
+			inProcess("cluster resume --data $DIR/data").toEnd), // fails if it is still paused
+		made: []string{"data/raft/log/*"},
 	}, {
 		name:   "restore and verify with files",
 		covers: []string{"restore ARGUMENT", "restore --files", "backup verify ARGUMENT", "backup verify --scratch"},

@@ -254,7 +254,8 @@ func TestErr_AFatalErrorStopsTheNodeAndNotTheProcess(t *testing.T) {
 }
 
 func resume(t *testing.T, dir string) {
-	must(0, cluster.ResumeStopped(t.Context(), dir, quiet.Logger, func(*apiv1.ResumeClusterResponse) error { return nil }))
+	confirm := func(*apiv1.ResumeClusterResponse) error { return nil }
+	must(0, cluster.ResumeStopped(t.Context(), dir, quiet.Logger, confirm))
 }
 
 func TestBackup_RestoresIntoADirectoryThatOpens(t *testing.T) {

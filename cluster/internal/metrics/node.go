@@ -32,7 +32,8 @@ var (
 	throttled      = describe("namespace_gives_way", "1 if the leader throttled the namespace as a noisy neighbor in the last minute.", "namespace")
 	members        = describe("members", "Cluster members, by whether this node can reach them.", "reachable")
 
-	restorePaused = describe("restore_paused", "Whether the cluster was restored from a backup and has not been resumed.")
+	restorePaused = describe("restore_paused",
+		"Whether the cluster was restored from a backup and has not been resumed.")
 
 	failuresTolerated = describe("failures_tolerated",
 		"How many more voters can fail before the cluster stops, as this node sees it.")

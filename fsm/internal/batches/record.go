@@ -133,7 +133,7 @@ const CallbackRetryMS = 10_000
 
 // purgeMS returns when retention deletes an ended batch.
 func (b *batch) purgeMS(t *txn.Tx) int64 {
-	return max(b.finishedMS+b.retainMS, t.Env.State.HeldUntil(b.finishedMS))
+	return max(b.finishedMS+b.retainMS, t.HeldUntil(b.finishedMS))
 }
 
 // nextTimer returns when the batch's timer should fire, or 0 if it needs none. A cancellation or

@@ -112,7 +112,7 @@ func RecheckAt(t *txn.Tx, j *job.Job) int64 {
 // its key or schedule for a retried member of its family, it is the failed compensation of a job
 // that still exists, its parent may still use it, WhyKept has a reason, or a restore holds it.
 func StillNeeded(t *txn.Tx, j *job.Job) bool {
-	if t.Env.State.HeldUntil(j.FinishedMS) != 0 {
+	if t.HeldUntil(j.FinishedMS) != 0 {
 		return true
 	}
 	if !t.Since(meta.VersionFamily) {

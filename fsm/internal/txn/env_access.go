@@ -69,3 +69,7 @@ func (m *Env) CacheSize(full int) int { return m.Opts.Scaled(full) }
 
 // Logger returns the node's logger.
 func (m *Env) Logger() *slog.Logger { return m.Opts.Logger }
+
+// HeldUntil returns until when a restore keeps retention from deleting what ended at the given time,
+// or 0.
+func (t *Tx) HeldUntil(endedMS int64) int64 { return t.Env.State.HeldUntil(endedMS) }
