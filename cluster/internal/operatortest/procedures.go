@@ -45,7 +45,9 @@ func (r *run) procedure(step Step) []action {
 	case RotateTokens:
 		return r.rotateTokens()
 	case RestoreAll:
-		return slices.Concat(r.backUpAndRestore(members), r.startAll(members), []action{r.resume(members[0])})
+		actions := slices.Concat(r.backUpAndRestore(members), r.startAll(members))
+		// A majority must serve without waiting for the last node.
+		return slices.Insert(actions, len(actions)-len(members), r.resume(members))
 	case RestoreOne:
 		return r.restoreOne(n)
 	}
@@ -153,18 +155,21 @@ func (r *run) restoreOne(first *node) []action {
 			return nil
 		})
 	}
-	actions := append(r.backUpAndRestore([]*node{first}), start(first), r.awaitRestart(first))
+	actions := append(r.backUpAndRestore([]*node{first}), start(first), r.resume([]*node{first}), r.awaitRestart(first))
 	for _, n := range members {
 		if n != first {
 			actions = append(actions, start(n), r.awaitVoter(n))
 		}
 	}
-	return append(actions, r.resume(first))
+	return actions
 }
 
 // resume ends the pause of a restored cluster.
-func (r *run) resume(through *node) action {
-	return action{name: "resume", span: callTime, try: func(ctx context.Context) error {
+func (r *run) resume(members []*node) action {
+	attempts := 0
+	return action{name: "resume", try: func(ctx context.Context) error {
+		attempts++
+		through := members[attempts%len(members)]
 		token := r.tokens[sdk.RoleAdmin].secret
 		status, body := r.request(ctx, through.api(), apiv1connect.FanfoldResumeClusterProcedure, "{}", token)
 		if status != http.StatusOK {
