@@ -3,11 +3,13 @@ package operatortest
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 // procedure returns the instructions of docs/operations.md, security.md, backup.md or
@@ -43,7 +45,9 @@ func (r *run) procedure(step Step) []action {
 	case RotateTokens:
 		return r.rotateTokens()
 	case RestoreAll:
-		return slices.Concat(r.backUpAndRestore(members), r.startAll(members))
+		actions := slices.Concat(r.backUpAndRestore(members), r.startAll(members))
+		// A majority must serve without waiting for the last node.
+		return slices.Insert(actions, len(actions)-len(members), r.resume(members))
 	case RestoreOne:
 		return r.restoreOne(n)
 	}
@@ -151,13 +155,28 @@ func (r *run) restoreOne(first *node) []action {
 			return nil
 		})
 	}
-	actions := append(r.backUpAndRestore([]*node{first}), start(first), r.awaitRestart(first))
+	actions := append(r.backUpAndRestore([]*node{first}), start(first), r.resume([]*node{first}), r.awaitRestart(first))
 	for _, n := range members {
 		if n != first {
 			actions = append(actions, start(n), r.awaitVoter(n))
 		}
 	}
 	return actions
+}
+
+// resume ends the pause of a restored cluster.
+func (r *run) resume(members []*node) action {
+	attempts := 0
+	return action{name: "resume", try: func(ctx context.Context) error {
+		attempts++
+		through := members[attempts%len(members)]
+		token := r.tokens[sdk.RoleAdmin].secret
+		status, body := r.request(ctx, through.api(), apiv1connect.FanfoldResumeClusterProcedure, "{}", token)
+		if status != http.StatusOK {
+			return fmt.Errorf("status %d: %s", status, body)
+		}
+		return nil
+	}}
 }
 
 func each(nodes []*node, instruction func(*node) action) (actions []action) {
