@@ -54,7 +54,8 @@ func (e *Engine) ResumeCluster(ctx context.Context) error {
 func bringsWork(c *fsmpb.Command) bool {
 	switch c.Kind.(type) {
 	case *fsmpb.Command_SubmitJob, *fsmpb.Command_PutChunk, *fsmpb.Command_CreateBatch, *fsmpb.Command_SendSignal,
-		*fsmpb.Command_CreateLink, *fsmpb.Command_UseLink, *fsmpb.Command_ReceiveWebhook, *fsmpb.Command_OpenSession:
+		*fsmpb.Command_CreateLink, *fsmpb.Command_UseLink, *fsmpb.Command_ReceiveWebhook, *fsmpb.Command_OpenSession,
+		*fsmpb.Command_TriggerSchedule, *fsmpb.Command_BackfillSchedule:
 		return true
 	}
 	return false

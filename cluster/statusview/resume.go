@@ -27,18 +27,18 @@ func restorePause(s *apiv1.ClusterStatusResponse) []Check {
 	}}
 }
 
-// PreviewResume returns what a paused cluster would do at once if it were resumed now. The result is
-// empty if the cluster is not paused.
+// PreviewResume returns what a paused cluster would do at once if it were resumed now. Nothing is
+// due if the cluster is not paused.
 func PreviewResume(ctx context.Context, m *fsm.Machine, now time.Time) (*apiv1.ResumeClusterResponse, error) {
 	res := &apiv1.ResumeClusterResponse{Paused: m.RestorePaused()}
-	if !res.Paused {
-		return res, nil
-	}
 	for _, token := range m.Tokens().List() {
 		res.Tokens = append(res.Tokens, token.Name)
 	}
 	return res, m.Read(ctx, func(v *fsm.View) error {
 		res.ClusterId = v.ClusterID()
+		if !res.Paused {
+			return nil
+		}
 		res.RestoredFromMs = v.RestoredFromMS()
 		overdue, err := v.Overdue(now.UnixMilli())
 		if err != nil {

@@ -230,7 +230,7 @@ func backupRows() []foreignRow {
 			name: "backup to a file",
 			before: steps(
 				backUp, adopted(datedBackups),
-				inProcess("backup $DIR/b/nightly.backup --address $STAGING").toEnd,
+				inProcess("backup $DIR/b/nightly.backup --address $NODE").toEnd,
 			),
 			foreign: append(below("b", "nightly.backup.tmp", ".nightly.backup-old"), inBackups...),
 			linked:  []string{"b"},

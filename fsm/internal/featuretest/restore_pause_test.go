@@ -3,6 +3,7 @@ package featuretest
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/fanfold/fanfold/dag"
@@ -57,6 +58,37 @@ func TestRestorePause_NothingHappensUntilItIsResumed(t *testing.T) {
 		d.wantRunning("do1")
 		d.wantState(fsmtest.JobID("late"), record.JobFailure)
 	}
+}
+
+func TestRestorePause_ListsARunningTaskThatWouldFailItsJob(t *testing.T) {
+	d := newRestoreDriver(t, meta.Version)
+	for name, options := range map[string]dag.Options{
+		"once":    {AtMostOnce: true},
+		"last":    {TimeoutMS: 1000, Retry: dag.Retry{MaxAttempts: 1}},
+		"retried": {TimeoutMS: 1000},
+	} {
+		d.do(fsmtest.Submit(name, fsmtest.Build(t, name, func(b *dag.Builder) {
+			b.Output(b.Task("do", dag.Step{Task: "do", Input: dag.Input(), Options: options}))
+		}), `"`+name+`"`))
+	}
+	d.restore()
+	wantListed := func(want ...string) {
+		t.Helper()
+		v := d.M.View()
+		defer v.Close()
+		overdue, err := v.Overdue(d.Wall())
+		var got []string
+		for _, timeout := range overdue.First {
+			got = append(got, timeout.Kind)
+		}
+		slices.Sort(got)
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("got %q and %v, want %q", got, err, want)
+		}
+	}
+	wantListed("running at-most-once task", "timeout of a last attempt")
+	d.do(fsmtest.Cancel(fsmtest.JobID("once")))
+	wantListed("timeout of a last attempt")
 }
 
 func TestRestorePause_RetentionWaitsADayForWhatHadEnded(t *testing.T) {

@@ -180,7 +180,7 @@ func TestArchivedBackup_BlocksNeitherRestoringNorPruning(t *testing.T) {
 		newest := all[len(all)-1]
 		bucket.prefix, bucket.after, bucket.err = all[0].Name, -1, inGlacier{fs.ErrPermission}
 
-		if name, err := w.repo.Choose(ctx, Selection{OneCluster: true}); err != nil || name != newest.Name {
+		if name, err := w.repo.Choose(ctx, Selection{}); err != nil || name != newest.Name {
 			w.t.Errorf("the newest backup is %q, %v", name, err)
 		}
 		changes := len(w.find("changes/*"))

@@ -156,9 +156,8 @@ func filter(all []Backup, match func(Backup) bool) []Backup {
 
 // Selection says which backup to restore.
 type Selection struct {
-	Cluster    string    // "" for the cluster with the newest backup
-	Until      time.Time // unless zero, later backups are ignored
-	OneCluster bool      // without Cluster, reject a choice between clusters instead of warning
+	Cluster string    // "" for the cluster with the newest backup
+	Until   time.Time // unless zero, later backups are ignored
 }
 
 // Choose returns the name of the newest selected backup, or "" if there is none. It fails or warns
@@ -177,7 +176,7 @@ func (repo *Repository) Choose(ctx context.Context, s Selection) (string, error)
 	// The newest backup may be of an empty cluster, which nodes bootstrapped after they lost their
 	// disks. A second cluster only causes a warning if all its backups are later than s.Until, or if
 	// one of the two has only backups of a stopped node's disk.
-	if err := repo.mixed(filter(candidates, func(b Backup) bool { return !b.stopped })); err != nil && s.OneCluster {
+	if err := repo.mixed(filter(candidates, func(b Backup) bool { return !b.stopped })); err != nil {
 		return "", exit.With(exit.Conflict, "choose one with --cluster ID", err)
 	}
 	if len(candidates) == 0 {

@@ -157,18 +157,17 @@ func TestChoose_GoesByHeadersAndSaysWhenItMayBeWrong(t *testing.T) {
 			warning:   "without a valid backup header",
 		},
 		"two clusters": {
-			files:     []planted{{hour: 1, index: 10}, {cluster: staging, hour: 2, index: 5}},
-			Selection: Selection{OneCluster: true},
-			code:      exit.Conflict,
+			files: []planted{{hour: 1, index: 10}, {cluster: staging, hour: 2, index: 5}},
+			code:  exit.Conflict,
 		},
 		"two clusters, one of them chosen": {
 			files:     []planted{{hour: 1, index: 10}, {cluster: staging, hour: 2, index: 5}},
-			Selection: Selection{OneCluster: true, Cluster: production},
+			Selection: Selection{Cluster: production},
 			want:      nameAt(1),
 		},
 		"two clusters, one of them hidden by until": {
 			files:     []planted{{cluster: staging, hour: 1, index: 5}, {hour: 3, index: 10}},
-			Selection: Selection{OneCluster: true, Until: hour(2)},
+			Selection: Selection{Until: hour(2)},
 			want:      nameAt(1),
 			warning:   "2 different clusters",
 		},

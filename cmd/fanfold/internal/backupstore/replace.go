@@ -33,7 +33,8 @@ func (repo *Repository) checkReplace(ctx context.Context, name string, next back
 		why := fmt.Sprintf(format, args...)
 		return exit.With(exit.Conflict, hint, fmt.Errorf("%s %s, and is not replaced", repo.Path(name), why))
 	}
-	const ifLost = "if this cluster has lost its data, restore this file; otherwise choose another name"
+	const ifLost = "if this cluster has lost its data, restore this file; otherwise, as after a restore, " +
+		"choose another name"
 	switch {
 	case errors.Is(old.err, fs.ErrPermission): // write-only credentials cannot even tell that it is absent
 		return refuse("end the destination with a slash, which gives each backup a dated name",

@@ -45,6 +45,6 @@ func (a *App) Confirm(ctx context.Context, prompt, name, outcome string) error {
 			fmt.Fprintln(a.Err)
 		}
 		return exit.With(exit.Usage, "use --yes to skip the confirmation",
-			fmt.Errorf("the name does not match: %s", outcome))
+			fmt.Errorf("not confirmed: %s", outcome))
 	}
 }

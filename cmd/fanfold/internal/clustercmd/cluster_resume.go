@@ -36,9 +36,10 @@ the same jobs and send the same webhooks.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			ctx := cmd.Context()
-			outcome := "the cluster is not paused"
+			var outcome string
 			confirm := func(pending *apiv1.ResumeClusterResponse) error {
-				if !pending.GetPaused() {
+				if !pending.GetPaused() { // the ID shows it if the original cluster has answered
+					outcome = "cluster " + pending.GetClusterId() + " is not paused, so nothing was changed"
 					return nil
 				}
 				outcome = "cluster " + pending.GetClusterId() + " is resumed"
@@ -118,12 +119,12 @@ func notePending(a *cli.App, pending *apiv1.ResumeClusterResponse) {
 	if pending.GetOverdueTimeouts() == 0 {
 		return
 	}
-	a.Note("warning: a timeout can fail and compensate a job that the original cluster has finished; " +
-		"see docs/backup.md#resuming")
+	a.Note("warning: these can fail and compensate a job that the original cluster has finished. To prevent that, " +
+		"cancel the job with --no-compensation first; a retry continues it later (docs/backup.md#resuming)")
 	for _, t := range pending.GetTimeouts() {
 		a.Note("  %s: %s", t.GetKind(), wording.Command(t.GetNamespace(), "job", "show", t.GetJob()))
 	}
 	if more := pending.GetOverdueTimeouts() - uint64(len(pending.GetTimeouts())); more > 0 {
-		a.Note("  and %d more", more)
+		a.Note("  and %d more, which are listed once those are canceled", more)
 	}
 }

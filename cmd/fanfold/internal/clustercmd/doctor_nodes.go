@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -174,6 +175,9 @@ func checkProbe(p apiclient.Probe) Finding {
 	next := "check that the node is running and that its port is reachable from this machine"
 	if _, ok := errors.AsType[*net.DNSError](p.Err); ok {
 		next = "the host name does not resolve on this machine"
+	}
+	if errors.Is(p.Err, http.ErrSchemeMismatch) || errors.Is(p.Err, wire.ErrNoTLS) {
+		next = "the node does not use TLS: write http:// before its address"
 	}
 	if errors.Is(p.Err, secret.ErrOther) {
 		next = "install the same secret file on that node and here; under systemd, restart the node"

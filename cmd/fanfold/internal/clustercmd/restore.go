@@ -23,7 +23,7 @@ import (
 )
 
 func restoreCmd(a *cli.App) *cobra.Command {
-	from := restorePoint{oneCluster: true}
+	var from restorePoint
 	var logStore string
 	var peers []string
 	var f cluster.Restore
@@ -216,7 +216,6 @@ func restoreFiles(ctx context.Context, v *backupstore.Repository, cluster string
 // restorePoint holds the flags that select a backup and a point in time.
 type restorePoint struct {
 	keyFile, files, until, cluster string
-	oneCluster                     bool // reject a directory with several clusters, instead of warning
 }
 
 func (p *restorePoint) addFlags(cmd *cobra.Command) {
@@ -259,7 +258,7 @@ func readBackup(
 		v.SetKey(nil)
 	}
 	if !named {
-		selection := backupstore.Selection{Cluster: p.cluster, Until: until, OneCluster: p.oneCluster}
+		selection := backupstore.Selection{Cluster: p.cluster, Until: until}
 		if name, err = v.Choose(ctx, selection); err != nil {
 			return nil, backupError(err)
 		} else if name == "" {
