@@ -62,7 +62,7 @@ func (f *Facts) heldKeys() []found {
 	all := f.attemptsHoldingKeys()
 	for _, r := range f.Census {
 		for _, line := range r.ContendedKeys {
-			p := f.keyLine(f.queue(r.Queue), line)
+			p := f.keyLine(f.queues[r.Queue], line)
 			sameJob := func(other found) bool { return other.Job == line.Holdup.Job.String() }
 			switch i := slices.IndexFunc(all, sameJob); {
 			case p == nil:
@@ -71,7 +71,7 @@ func (f *Facts) heldKeys() []found {
 				all = append(all, found{p, "job " + p.Job})
 			case p.Severe && !all[i].Severe:
 				all[i].Severe = true
-				all[i].Evidence += missedTarget(f.queue(r.Queue))
+				all[i].Evidence += missedTarget(f.queues[r.Queue])
 			}
 		}
 	}

@@ -1,7 +1,6 @@
 package problems
 
 import (
-	"slices"
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
@@ -12,14 +11,6 @@ import (
 
 // defaultLatencyTarget is generous, because nobody has said that the queue's work is urgent.
 const defaultLatencyTarget = 20 * time.Minute
-
-// queue returns nil for a name that has no queue.
-func (f *Facts) queue(name string) *apiv1.Queue {
-	if i := slices.IndexFunc(f.Queues, func(q *apiv1.Queue) bool { return q.GetName() == name }); i >= 0 {
-		return f.Queues[i]
-	}
-	return nil
-}
 
 func hasTarget(q *apiv1.Queue) bool { return q.GetSettings().GetLatencyTargetMs() != 0 }
 

@@ -64,6 +64,27 @@ type Facts struct {
 	holdups    map[fsm.JobID]fsm.Holdup // of the jobs that block schedules
 	failedRuns map[string]failedRuns    // by schedule
 	scheduled  map[fsm.Route]string     // a schedule that needs each route
+
+	// Find builds these indexes. A namespace can have 100,000 queues, so no check may search a list
+	// once for each of them.
+	queues    map[string]*apiv1.Queue
+	routes    map[string][]fsm.WaitingRoute // Waiting, by queue
+	timelines map[metrichistory.Key][]metrichistory.Interval
+}
+
+func (f *Facts) index() {
+	f.queues = map[string]*apiv1.Queue{}
+	for _, q := range f.Queues {
+		f.queues[q.GetName()] = q
+	}
+	f.routes = map[string][]fsm.WaitingRoute{}
+	for _, r := range f.Waiting {
+		f.routes[r.Queue] = append(f.routes[r.Queue], r)
+	}
+	f.timelines = map[metrichistory.Key][]metrichistory.Interval{}
+	for _, line := range f.Timelines {
+		f.timelines[metrichistory.Key{Queue: line.Queue, Task: line.Task}] = line.Intervals
+	}
 }
 
 // Survey is what the metrics export.
@@ -135,6 +156,7 @@ var checks = []check{
 
 // Find lists the problems of a namespace: the severe ones first, and those that have ended last.
 func Find(f *Facts) (all []*apiv1.Problem) {
+	f.index()
 	for _, c := range checks {
 		list := c.find(f)
 		slices.SortStableFunc(list, func(a, b found) int { return byUrgency(a.Problem, b.Problem) })
@@ -205,12 +227,7 @@ func describe(s fsm.Subject) string {
 
 // intervals returns the timeline of a queue or a task, which may be empty.
 func (f *Facts) intervals(k metrichistory.Key) []metrichistory.Interval {
-	for _, line := range f.Timelines {
-		if line.Queue == k.Queue && line.Task == k.Task {
-			return line.Intervals
-		}
-	}
-	return nil
+	return f.timelines[k]
 }
 
 func (f *Facts) age(ms int64) string { return humanize.Millis(f.NowMS - ms) }

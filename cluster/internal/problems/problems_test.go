@@ -88,6 +88,25 @@ func TestFind_SumsUpManyProblemsOfOneCode(t *testing.T) {
 	}
 }
 
+// Searching all routes for each queue would take minutes.
+func TestFind_CostIsLinearInQueues(t *testing.T) {
+	const queues = 30_000
+	var f Facts
+	for i := range queues {
+		name := fmt.Sprint("q", i)
+		f.Queues = append(f.Queues, &apiv1.Queue{Name: name, Pending: 1})
+		f.Waiting = append(f.Waiting, fsm.WaitingRoute{Queue: name, Free: fsm.WaitingTask{SinceMS: ago(time.Hour)}})
+	}
+	began := time.Now()
+	all := find(f)
+	if took := time.Since(began); took > 20*time.Second {
+		t.Errorf("%d queues took %v", queues, took)
+	}
+	if got, want := all[len(all)-1].Title, "29995 more queues have no workers"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestCommands_KeepNamesAsText(t *testing.T) {
 	if _, err := exec.LookPath("sh"); err != nil {
 		t.Skip("there is no shell")

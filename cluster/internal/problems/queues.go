@@ -20,10 +20,8 @@ const (
 
 // oldest returns the oldest of the tasks that pick returns for the routes of a queue.
 func (f *Facts) oldest(queue string, pick func(*fsm.WaitingRoute) fsm.WaitingTask) (oldest fsm.WaitingTask) {
-	for i := range f.Waiting {
-		if r := &f.Waiting[i]; r.Queue == queue {
-			oldest = older(oldest, pick(r))
-		}
+	for i := range f.routes[queue] {
+		oldest = older(oldest, pick(&f.routes[queue][i]))
 	}
 	return oldest
 }
@@ -118,9 +116,8 @@ func (f *Facts) tasksWithoutWorkers() (all []found) {
 		if r.More {
 			count = "Over " + count
 		}
-		paused := func(q *apiv1.Queue) bool { return q.GetName() == r.Queue && q.GetPaused() }
 		all = append(all, found{about(&apiv1.Problem{
-			Severe: f.unserved(r.Free, metrichistory.Key{Task: r.Task}) && !slices.ContainsFunc(f.Queues, paused),
+			Severe: f.unserved(r.Free, metrichistory.Key{Task: r.Task}) && !f.queues[r.Queue].GetPaused(),
 			Title:  "No worker runs task " + name, Queue: r.Queue, Task: r.Task, SinceMs: t.SinceMS,
 			Evidence: fmt.Sprintf("%s waiting in queue %s, the oldest for %s.%s", count, r.Queue, f.age(t.SinceMS), partOf(t)),
 			Advice:   advice, Command: f.command("explain", t.Top.String()),
@@ -177,17 +174,16 @@ func (f *Facts) backedUpQueues() []found {
 			return t
 		}
 		t := f.oldest(q.GetName(), waitsForSlot)
-		other := func(r fsm.WaitingRoute) bool { return r.Queue == q.GetName() && (r.Workers == 0 || r.Isolated) }
-		partial := func(r fsm.WaitingRoute) bool { return r.Queue == q.GetName() && r.MoreLanes }
-		if q.GetThrottledWaitMs() == 0 && slices.ContainsFunc(f.Waiting, partial) &&
-			!slices.ContainsFunc(f.Waiting, other) {
+		routes := f.routes[q.GetName()]
+		other := func(r fsm.WaitingRoute) bool { return r.Workers == 0 || r.Isolated }
+		partial := func(r fsm.WaitingRoute) bool { return r.MoreLanes }
+		if q.GetThrottledWaitMs() == 0 && slices.ContainsFunc(routes, partial) && !slices.ContainsFunc(routes, other) {
 			t.SinceMS = min(t.SinceMS, f.NowMS-q.GetOldestWaitMs()) // Waiting covers only some fairness keys
 		}
 		lateRoute := func(r fsm.WaitingRoute) bool {
-			served := r.Queue == q.GetName() && !other(r)
-			return served && (f.lateForSlot(q, r.Free) || f.lateForSlot(q, r.Behind))
+			return !other(r) && (f.lateForSlot(q, r.Free) || f.lateForSlot(q, r.Behind))
 		}
-		late := f.lateForSlot(q, t) || slices.ContainsFunc(f.Waiting, lateRoute)
+		late := f.lateForSlot(q, t) || slices.ContainsFunc(routes, lateRoute)
 		if q.GetPaused() || !(late || f.lasts(t.SinceMS, backedUpAfter)) {
 			return nil
 		}
@@ -236,10 +232,8 @@ func (f *Facts) isolatingQueues() []found {
 // shows how long their tasks waited, but not why.
 func (f *Facts) pastWaits() (all []found) {
 	for _, line := range f.Timelines {
-		stillWaits := func(q *apiv1.Queue) bool {
-			return q.GetName() == line.Queue && q.GetOldestWaitMs() >= throttledAfter.Milliseconds()
-		}
-		if line.Queue == "" || slices.ContainsFunc(f.Queues, stillWaits) {
+		stillWaits := f.queues[line.Queue].GetOldestWaitMs() >= throttledAfter.Milliseconds()
+		if line.Queue == "" || stillWaits {
 			continue
 		}
 		var longest, endedMS int64

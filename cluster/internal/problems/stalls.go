@@ -87,10 +87,10 @@ func (f *Facts) neverStarts(k metrichistory.Key) bool {
 // mostUrgent returns the route of a queue for which pick returns a stalled task, or else the oldest
 // task. It returns nil if there is no task.
 func (f *Facts) mostUrgent(queue string, pick func(*fsm.WaitingRoute) fsm.WaitingTask) (oldest *fsm.WaitingRoute) {
-	for i := range f.Waiting {
-		r := &f.Waiting[i]
+	for i := range f.routes[queue] {
+		r := &f.routes[queue][i]
 		switch {
-		case r.Queue != queue || pick(r).SinceMS == 0:
+		case pick(r).SinceMS == 0:
 		case f.stalled(r.Task, pick(r)):
 			return r
 		case oldest == nil || pick(r).SinceMS < pick(oldest).SinceMS:

@@ -45,8 +45,8 @@ func (f *Facts) laterWithoutWorkers() (all []found) {
 		}
 	}
 	for _, r := range slices.SortedFunc(maps.Keys(later), fsm.Route.Compare) {
-		waits := func(w fsm.WaitingRoute) bool { return w.Queue == r.Queue && w.Task == r.Task }
-		if !f.unknownToWorkers(r) || slices.ContainsFunc(f.Waiting, waits) {
+		waits := func(w fsm.WaitingRoute) bool { return w.Task == r.Task }
+		if !f.unknownToWorkers(r) || slices.ContainsFunc(f.routes[r.Queue], waits) {
 			continue
 		}
 		p := &apiv1.Problem{

@@ -83,6 +83,9 @@ func (f *Facts) slowAttempts() (all []found) {
 		if a.Item != "" {
 			p.Title = strings.TrimSuffix(sentence(a.Item), ".") + " of " + a.Task + " is slow"
 		}
+		if a.Item != "" && strings.HasSuffix(a.Task, ".reduce") { // a retry would get the same records
+			p.Advice = "Compare the sizes of the job's partitions. If one key dominates, add a combiner or split that key."
+		}
 		all = append(all, found{about(p, a.Subject), a.Task + " in job " + a.Job.String()})
 	}
 	return all
