@@ -491,6 +491,19 @@ func TestSignIn_ABrowserGetsTheTokenAsACookie(t *testing.T) {
 	if a := ask("GET", "/ui/jobs", "", a.Result().Cookies()...); a.Code != http.StatusOK || a.Body.String() != "the page" {
 		t.Errorf("who has signed in got %d: %s", a.Code, a.Body)
 	}
+	if mode := a.Result().Cookies()[0].SameSite; mode != http.SameSiteLaxMode {
+		t.Errorf("the cookie has SameSite mode %v, but must accompany a link from another site", mode)
+	}
+	out := ask("POST", "/ui/sign-out", "", a.Result().Cookies()...)
+	if c := out.Result().Cookies(); len(c) == 0 || c[0].Name != "fanfold_token" || c[0].MaxAge >= 0 {
+		t.Errorf("signing out sets %v, want the token's cookie deleted", c)
+	}
+	late := ask("POST", "/ui/do", "do=queue.pause&back=queues", &http.Cookie{Name: "fanfold_token", Value: "old"})
+	for _, want := range []string{"nothing was changed", `name="back" value="queues"`} {
+		if !strings.Contains(late.Body.String(), want) {
+			t.Errorf("an action with an expired token got %s, want %q", late.Body, want)
+		}
+	}
 
 	// The node's log records a change with the token's name, and without its secret.
 	call := httptest.NewRequest("POST", "/fanfold.v1.Fanfold/SetBudget", strings.NewReader("{}"))

@@ -33,11 +33,9 @@ const (
 	// signInTabs is how many sign-ins one browser can have in progress.
 	signInTabs = 4
 
-	// StartPage redirects to the provider, which redirects back to donePage. SignOutPage ends the
-	// session.
-	StartPage   = "oidc"
-	donePage    = "oidc-done"
-	SignOutPage = "sign-out"
+	// StartPage redirects to the provider, which redirects back to donePage.
+	StartPage = "oidc"
+	donePage  = "oidc-done"
 )
 
 // Provider signs users in with OpenID Connect.

@@ -82,6 +82,10 @@ func newProvider(t *testing.T) *provider {
 // pages serves a node's pages, which name a signed-in user and reject others.
 func pages(t *testing.T, p *Config) (address string, browser *http.Client) {
 	mux := http.NewServeMux()
+	mux.HandleFunc("/ui/sign-out", func(w http.ResponseWriter, r *http.Request) {
+		SignOut(w)
+		http.Redirect(w, r, "sign-in", http.StatusSeeOther)
+	})
 	mux.HandleFunc("/ui/{page}", func(w http.ResponseWriter, r *http.Request) {
 		served, problem := p.Serve(w, r, r.PathValue("page"))
 		if problem != nil {

@@ -74,7 +74,7 @@ func (p *Config) Who(r *http.Request) (who Person, ok bool) {
 	return who, ok
 }
 
-// Serve handles the sign-in and sign-out pages, and reports whether it wrote a response. If a
+// Serve handles the sign-in pages, and reports whether it wrote a response. If a
 // sign-in fails, it writes nothing and returns the reason as problem.
 func (p *Config) Serve(w http.ResponseWriter, r *http.Request, page string) (served bool, problem error) {
 	if p.Provider == nil || r.Method != http.MethodGet {
@@ -85,15 +85,20 @@ func (p *Config) Serve(w http.ResponseWriter, r *http.Request, page string) (ser
 		problem = p.Provider.start(w, r)
 	case donePage:
 		problem = p.Provider.done(w, r, p.groupSubjects())
-	case SignOutPage:
-		deleteCookie(w, sessionCookie)
-		w.Header().Set("Location", "sign-in")
-		w.WriteHeader(http.StatusSeeOther)
 	default:
 		return false, nil
 	}
 	return problem == nil, problem
 }
+
+// HasSession reports whether a request has the cookie of an OpenID Connect session, valid or not.
+func HasSession(r *http.Request) bool {
+	_, err := r.Cookie(sessionCookie)
+	return err == nil
+}
+
+// SignOut deletes that cookie. The user stays signed in at the provider.
+func SignOut(w http.ResponseWriter) { deleteCookie(w, sessionCookie) }
 
 // At returns the host of the OpenID Connect provider, or "" if there is none.
 func (p *Config) At() string {

@@ -1,6 +1,7 @@
 package authz
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"net/http"
@@ -81,6 +82,10 @@ func (s *Authenticator) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.Public(r) {
 			next.ServeHTTP(w, r)
+			return
+		}
+		if s.isPage(r) && r.URL.Path == s.PagesPath+signOutPage {
+			signOut(w)
 			return
 		}
 		q := request{Request: r, w: w, rule: s.RuleOf(r), secret: secretOf(r)}
@@ -184,8 +189,8 @@ func (s *Authenticator) byToken(q request, set *fsm.Tokens, who Identity, proble
 	case ok:
 		actor := who.withToken(token)
 		return admission{actor: actor, valid: func() bool { return s.stillHolds(actor) }}
-	case q.Method == http.MethodGet && s.isPage(q.Request):
-		s.askToSignIn(q.w, q.Request, http.StatusUnauthorized, problem)
+	case s.isPage(q.Request):
+		s.askToSignIn(q.w, q.Request, http.StatusUnauthorized, cmp.Or(problem, whySignIn(q)))
 		return admission{}
 	case q.secret == "" && set == nil && s.OwnerSecret != "":
 		return s.rejectCredentials(q, subcode.TokenRequired,

@@ -60,7 +60,11 @@ func serveWhileValid(next http.Handler, w http.ResponseWriter, r *http.Request, 
 			timer.Reset(recheckInterval)
 		default:
 			cancel()
-			_ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0))
+			// A deadline interrupts a worker's stream. With HTTP/1, which has no such streams, it would
+			// also cancel every later request on the connection, even another user's behind a proxy.
+			if r.ProtoMajor > 1 {
+				_ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0))
+			}
 		}
 	}
 	mu.Lock()

@@ -13,8 +13,11 @@ import (
 // TokenCookie is the cookie in which a browser keeps the token.
 const TokenCookie = "fanfold_token"
 
-// signInPage is the path of the sign-in form, below the dashboard's.
-const signInPage = "sign-in"
+// These paths are below the dashboard's.
+const (
+	signInPage  = "sign-in"
+	signOutPage = "sign-out"
+)
 
 // maxSignInForm limits the body that is read from a caller who has not signed in.
 const maxSignInForm = 4 << 10
@@ -32,15 +35,65 @@ func (s *Authenticator) signIn(w http.ResponseWriter, r *http.Request, set *fsm.
 		s.askToSignIn(w, r, http.StatusUnauthorized, "This cluster has no tokens.")
 		return
 	}
-	if _, ok := s.findToken(r.Context(), secret); !ok {
+	token, ok := s.findToken(r.Context(), secret)
+	if !ok {
 		s.askToSignIn(w, r, http.StatusUnauthorized, "The token is invalid, revoked or expired.")
 		return
 	}
+	if !Read.Has(token.Role) { // no page would open, not even one from which to sign out
+		s.askToSignIn(w, r, http.StatusForbidden,
+			"The token has the role "+token.Role.String()+". The dashboard needs read, submit, operate or admin.")
+		return
+	}
+	// With SameSite=Strict, a link in an alert would lead to this form. The dashboard checks the origin
+	// of every request that changes something.
 	http.SetCookie(w, &http.Cookie{
-		Name: TokenCookie, Value: secret, HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteStrictMode,
+		Name: TokenCookie, Value: secret, HttpOnly: true, Secure: usesHTTPS(r), SameSite: http.SameSiteLaxMode,
 	})
 	w.Header().Set("Location", sso.PageOf(r.PostFormValue("back")))
 	w.WriteHeader(http.StatusSeeOther)
+}
+
+// usesHTTPS reports whether the browser sent a form over HTTPS. Behind a proxy, the node's own
+// connection does not tell.
+func usesHTTPS(r *http.Request) bool {
+	if scheme, _, ok := strings.Cut(r.Header.Get("Origin"), "://"); ok {
+		return scheme == "https"
+	}
+	return r.TLS != nil
+}
+
+// signOut deletes the browser's credentials. It checks none, because they may have expired.
+func signOut(w http.ResponseWriter) {
+	http.SetCookie(w, &http.Cookie{Name: TokenCookie, MaxAge: -1, HttpOnly: true, SameSite: http.SameSiteLaxMode})
+	sso.SignOut(w)
+	w.Header().Set("Location", signInPage)
+	w.WriteHeader(http.StatusSeeOther)
+}
+
+// SignedIn returns the name and role of the user of a page, or "" if it needed no credentials.
+// canSignOut is false if they do not come from a cookie, as with an authenticating proxy.
+func SignedIn(r *http.Request) (who string, canSignOut bool) {
+	a := FromContext(r.Context())
+	if a == nil || a.basis != byRole {
+		return "", false
+	}
+	who = a.Identity.Name() + " (" + a.Role.String() + ")"
+	if a.Identity.Person != "" {
+		return who, sso.HasSession(r)
+	}
+	return who, !strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ")
+}
+
+// whySignIn explains the sign-in form to a user who did not expect it.
+func whySignIn(q request) string {
+	switch {
+	case q.Method == http.MethodPost:
+		return "You are no longer signed in, so nothing was changed. Sign in, and try again."
+	case q.secret != "":
+		return "Your token has expired or was revoked."
+	}
+	return ""
 }
 
 // signInForm includes a hidden user name, because password managers store credentials by user name.
