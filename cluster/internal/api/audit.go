@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -112,14 +113,22 @@ func describeRequest(m protoreflect.Message) string {
 	var all []string
 	for i := range m.Descriptor().Fields().Len() {
 		f := m.Descriptor().Fields().Get(i)
-		if !m.Has(f) || f.IsMap() {
+		if !m.Has(f) || (f.IsMap() && f.Name() != "weights") {
 			continue
 		}
 		v := m.Get(f)
 		switch f.Kind() {
 		case protoreflect.BytesKind:
+			if f.Name() == "graph" {
+				all = append(all, describeGraph(v.Bytes()))
+			}
 		case protoreflect.MessageKind:
-			if !f.IsList() {
+			switch {
+			case f.IsMap():
+				all = append(all, string(f.Name())+"="+formatField(f, v))
+			case f.Message().Name() == "Retention": // only the field's name tells the state
+				all = append(all, string(f.Name())+"=("+describeRequest(v.Message())+")")
+			case !f.IsList():
 				all = append(all, describeRequest(v.Message()))
 			}
 		case protoreflect.StringKind:
@@ -133,20 +142,39 @@ func describeRequest(m protoreflect.Message) string {
 	return strings.Join(slices.DeleteFunc(all, func(s string) bool { return s == "" }), " ")
 }
 
+// describeGraph names the task or workflow of a schedule. The call has yet to be validated.
+func describeGraph(encoded []byte) string {
+	var graph struct{ Name string }
+	if json.Unmarshal(encoded, &graph) != nil || graph.Name == "" {
+		return ""
+	}
+	return "runs=" + formatText(graph.Name)
+}
+
 // maxAuditedValue limits the characters of one value in an audit event.
 const maxAuditedValue = 200
 
 func formatField(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
-	var text string
-	if f.IsList() {
-		each := make([]string, min(v.List().Len(), maxAuditedValue+1))
-		for i := range each {
-			each[i] = fmt.Sprintf("%.*s", maxAuditedValue, v.List().Get(i).String())
+	var each []string
+	switch {
+	case f.IsList():
+		for i := range min(v.List().Len(), maxAuditedValue+1) {
+			each = append(each, fmt.Sprintf("%.*s", maxAuditedValue, v.List().Get(i).String()))
 		}
-		text = strings.Join(each, ",")
-	} else {
-		text = v.String()
+	case f.IsMap():
+		for key, value := range v.Map().Range {
+			if each = append(each, fmt.Sprintf("%.*s:%s", maxAuditedValue, key, value)); len(each) > maxAuditedValue {
+				break
+			}
+		}
+		slices.Sort(each)
+	default:
+		return formatText(v.String())
 	}
+	return formatText(strings.Join(each, ","))
+}
+
+func formatText(text string) string {
 	text = fmt.Sprintf("%.*s", maxAuditedValue, text)
 	if strings.ContainsFunc(text, func(r rune) bool { return r == ' ' || r == '"' || !strconv.IsPrint(r) }) {
 		return strconv.Quote(text)

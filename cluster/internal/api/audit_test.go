@@ -118,3 +118,14 @@ func TestAudit_ValuesAreTruncatedAndQuoted(t *testing.T) {
 		}
 	}
 }
+
+func TestDescribeRequest_NamesWhatWasSet(t *testing.T) {
+	settings := &apiv1.QueueSettings{Weights: map[string]uint32{"b": 2, "a": 5}, Failure: &apiv1.Retention{}}
+	if got, want := describeRequest(settings.ProtoReflect()), "weights=a:5,b:2 failure=()"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	schedule := &apiv1.Schedule{Graph: []byte(`{"name":"mail.send"}`)}
+	if got, want := describeRequest(schedule.ProtoReflect()), "runs=mail.send"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

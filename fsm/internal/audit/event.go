@@ -1,8 +1,6 @@
 package audit
 
 import (
-	"strings"
-
 	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -127,7 +125,7 @@ type Filter struct {
 	Namespace string
 	Who       string // name of the token, certificate or user
 	Call      string // name of the API call, such as PauseQueue
-	Text      string // substring of Event.What or Event.From
+	Text      string // substring of Event.What or Event.From, in any case
 	SinceMS   int64  // wall time, as is UntilMS
 	UntilMS   int64
 }
@@ -135,8 +133,17 @@ type Filter struct {
 func (f *Filter) matches(d *Event) bool {
 	return (f.Namespace == "" || f.Namespace == d.Namespace) && (f.Who == "" || f.Who == d.Who || f.Who == d.Certificate) &&
 		(f.Call == "" || portable.EqualFold(f.Call, d.Call)) &&
-		(f.Text == "" || strings.Contains(d.What, f.Text) || strings.Contains(d.From, f.Text)) &&
+		(f.Text == "" || containsFold(d.What, f.Text) || containsFold(d.From, f.Text)) &&
 		d.AtMS >= f.SinceMS && (f.UntilMS == 0 || d.AtMS < f.UntilMS)
+}
+
+func containsFold(text, part string) bool {
+	for i := range len(text) - len(part) + 1 {
+		if portable.EqualFold(text[i:i+len(part)], part) {
+			return true
+		}
+	}
+	return false
 }
 
 // AuditEvents returns up to limit events that match f, newest first, starting after the given
