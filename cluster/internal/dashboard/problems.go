@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"strconv"
+	"strings"
 
 	"github.com/fanfold/fanfold/cluster/statusview"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -54,10 +55,10 @@ func problemPage(ns string, p *apiv1.Problem) string {
 		return address("schedules", "namespace", ns)
 	case code == "WEBHOOK_FAILING":
 		return address("webhooks", "namespace", ns)
-	case code == "INTERRUPTED" && p.GetJob() != "":
+	case (code == "INTERRUPTED" || code == "KEY_HELD") && p.GetJob() != "":
 		return taskPage(ns, p.GetJob(), p.GetStep(), p.Shard)
-	case code == "KEY_HELD" && p.GetJob() != "":
-		return taskPage(ns, p.GetJob(), p.GetStep(), p.Shard)
+	case code == "SLOW_ATTEMPT" && strings.HasSuffix(p.GetTask(), ".reduce"): // the job's page shows a skew
+		return taskPage(ns, p.GetJob(), "", nil)
 	case code == "WORKER_LOST":
 		return address("workers", "namespace", ns) + "#lost"
 	case code == "WORKER_STUCK", code == "WORKER_FAILING", code == "INTERRUPTED":

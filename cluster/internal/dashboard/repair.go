@@ -89,10 +89,10 @@ func (v *rerunView) dropCommands() {
 }
 
 // withoutCommands cuts a message before the sentence or clause that has its first command. It leaves a
-// message whole that would then be empty.
+// message whole that would then be empty, or that advises a separate job, for which the page has no control.
 func withoutCommands(message string) string {
 	before, _, ok := strings.Cut(message, "`fanfold ")
-	if !ok {
+	if !ok || strings.Contains(message, "`fanfold submit ") {
 		return message
 	}
 	end := max(strings.LastIndex(before, ". "), strings.LastIndex(before, ": "))

@@ -18,8 +18,8 @@ import (
 // "input.", and otherwise on an attribute. Its value runs to the next condition, unless it is quoted.
 
 var (
-	searchToken     = regexp.MustCompile(`[^\s"=]+="[^"]*"|"[^"]*"|\S+`)
-	searchCondition = regexp.MustCompile(`(?s)^([^\s"=]+)=(.*)$`)
+	searchToken     = regexp.MustCompile(`[^\s"=]+(\s+=\s*|=)"[^"]*"|[^\s"=]+\s+=\s*\S*|"[^"]*"|\S+`)
+	searchCondition = regexp.MustCompile(`(?s)^([^\s"=]+)\s*=\s*(.*)$`)
 )
 
 type condition struct{ name, value string }

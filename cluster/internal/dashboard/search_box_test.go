@@ -13,6 +13,8 @@ import (
 func TestSearchBox_ReadsWordsAndExactConditions(t *testing.T) {
 	for _, c := range []struct{ text, filter, words string }{
 		{text: `input.email=ann@example.com`, filter: `input field "email=ann@example.com"`},
+		{text: `input.name = Ann Lee tenant = "acme"`, filter: `input field "name=Ann Lee", attribute "tenant=acme"`},
+		{text: `tenant= acme`, filter: `attribute "tenant=acme"`},
 		{text: `input=4711`, filter: `input field ".=4711"`},
 		{text: `input.name=Ann Lee tenant=acme`, filter: `input field "name=Ann Lee", attribute "tenant=acme"`},
 		{text: `input.note="a b=c" late`, filter: `input field "note=a b=c"`, words: "late"},

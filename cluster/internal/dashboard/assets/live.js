@@ -14,6 +14,7 @@ let unshown; // the latest content, until the page can take it
 let currentAt = new Date(); // when the page last matched the node's state
 let heard = false; // an update has arrived, so the way to the node works
 let polling = false;
+let signedOut = false;
 const silenceMs = 12000; // a node sends an event at least every 10 seconds
 const pollMs = 3000;
 const settleMs = 300; // lets a click that is under way reach its target
@@ -21,8 +22,10 @@ const settleMs = 300; // lets a click that is under way reach its target
 // Says why the page is out of date, or nothing for "".
 function report(why) {
 	const notice = document.getElementById("stale");
-	const text = why && `${why} This page shows the state at ${currentAt.toISOString().slice(11, 19)} UTC.`;
-	if (notice.textContent !== text) notice.textContent = text; // screen readers announce each change
+	const text = why && `${why} This page shows the state at ${currentAt.toISOString().slice(11, 19)} UTC. `;
+	if (notice.dataset.text === text) return; // screen readers announce each change
+	notice.textContent = notice.dataset.text = text;
+	if (signedOut) notice.append(Object.assign(document.createElement("a"), { href: document.body.dataset.page, text: "Sign in" }));
 }
 
 // An update would disturb a user who is confirming an action, filling in a form or copying text.
@@ -43,6 +46,7 @@ function aimsAtRow() {
 }
 
 function refresh() {
+	if (signedOut) return report("You are no longer signed in.");
 	if (paused) return report("Updates are paused.");
 	if (unshown && busy()) return report("Updates wait while a form or selection is open.");
 	if (unshown && aimsAtRow()) return report("Updates wait while a row has the pointer or the focus.");
@@ -52,23 +56,32 @@ function refresh() {
 	report("");
 }
 
+// Names an element by what it leads to, because an update moves the rows of a list.
+function identity(e) {
+	const subject = e.closest("[data-subject]")?.dataset.subject ?? e.closest("form")?.querySelector("[name=name]")?.value;
+	return JSON.stringify([e.tagName, subject, e.dataset.subject ?? e.getAttribute("href"), e.name, e.getAttribute("value")]);
+}
+
 function show(html) {
-	const at = document.activeElement;
-	if (!document.dispatchEvent(new CustomEvent("update", { detail: html, cancelable: true }))) { // job.js applies it in place
-		empty = fields();
-		return;
-	}
-	const reachable = () => [...main.querySelectorAll("a, button, summary, input, [tabindex]")];
-	const focus = reachable().indexOf(at);
-	const scrolled = [...main.querySelectorAll(".scroll, .tabs, .json, pre")].map((e) => [e.scrollLeft, e.scrollTop]);
-	const kept = [...main.querySelectorAll("[data-keep]")]; // what a script has drawn
-	const unfolded = [...main.querySelectorAll(".json details, .stays")].map((e) => e.open);
-	main.innerHTML = html;
-	main.querySelectorAll(".json details, .stays").forEach((e, i) => { e.open = unfolded[i] ?? e.open; });
-	for (const e of kept) main.querySelector(`[data-keep="${e.dataset.keep}"]`)?.replaceWith(e);
+	const at = document.activeElement, focused = identity(at), top = scrollY;
+	const alike = () => [...main.querySelectorAll("a, button, summary, input, [tabindex]")].filter((e) => identity(e) === focused);
+	const focus = alike().indexOf(at);
+	if (document.dispatchEvent(new CustomEvent("update", { detail: html, cancelable: true }))) replace(html); // or job.js has
+	document.dispatchEvent(new CustomEvent("updated", { detail: top })); // for tables.js
 	empty = fields();
-	[...main.querySelectorAll(".scroll, .tabs, .json, pre")].forEach((e, i) => scrolled[i] && ([e.scrollLeft, e.scrollTop] = scrolled[i]));
-	if (focus >= 0) reachable()[focus]?.focus({ preventScroll: true });
+	if (focus >= 0) (alike()[focus] ?? main).focus({ preventScroll: true });
+}
+
+function replace(html) {
+	const scrolling = () => [...main.querySelectorAll(".scroll, .json, pre")];
+	const scrolled = scrolling().map((e) => [e.scrollLeft, e.scrollTop]);
+	const kept = [...main.querySelectorAll("[data-keep]")]; // what a script has drawn
+	const folds = () => [...main.querySelectorAll(".json details, .stays")].map((e, i) => [e.closest("[data-subject]")?.dataset.subject ?? i, e]);
+	const old = new Map(folds());
+	main.innerHTML = html;
+	for (const [key, e] of folds()) e.open = old.get(key)?.open ?? e.open;
+	for (const e of kept) main.querySelector(`[data-keep="${e.dataset.keep}"]`)?.replaceWith(e);
+	scrolling().forEach((e, i) => scrolled[i] && ([e.scrollLeft, e.scrollTop] = scrolled[i]));
 }
 
 function disconnect() {
@@ -80,13 +93,26 @@ function disconnect() {
 function reconnect(failed) {
 	disconnect();
 	failures++;
-	if (failed) report("Not updating: the server does not answer.");
+	if (failed) diagnose();
 	if (!heard) polling = !polling; // a proxy or middleware may hold back a response until it ends
-	if (failures > 2 && nodes.length > 0) { // this node is gone
-		location.replace(nodes[Math.floor(Math.random() * nodes.length)] + document.body.dataset.page);
-		return;
-	}
-	again = setTimeout(connect, polling && !failed ? pollMs : 1000);
+	again = setTimeout(connect, signedOut || (polling && !failed) ? pollMs : 1000);
+}
+
+// An EventSource hides the status of its response.
+async function diagnose() {
+	const address = new URL(location.href);
+	address.searchParams.set("live", "once");
+	const response = await fetch(address, { redirect: "manual", signal: AbortSignal.timeout(pollMs) }).catch(() => {});
+	response?.body?.cancel();
+	if (failures === 0) return; // the stream is back
+	signedOut = response?.status === 401 || response?.type === "opaqueredirect"; // a proxy redirects to its own form
+	if (signedOut) return refresh();
+	report("Not updating: the server does not answer.");
+	if (failures <= 2 || nodes.length === 0) return;
+	// The page moves only to a node that answers, because it could not return from the browser's error page.
+	const node = nodes[failures % nodes.length], probe = new Image();
+	probe.onload = () => failures > 0 && !busy() && location.replace(node + document.body.dataset.page);
+	probe.src = `${node}assets/icon.svg?${Date.now()}`;
 }
 
 function expectEvent() {
@@ -101,6 +127,7 @@ function connect() {
 	const receive = (message) => {
 		heard = answered = true;
 		failures = 0;
+		signedOut = false;
 		if (message.data) unshown = JSON.parse(message.data);
 		expectEvent();
 		refresh();
