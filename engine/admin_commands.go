@@ -53,8 +53,8 @@ func (e *Engine) PurgeQueue(ctx context.Context, namespace, queue string) (index
 }
 
 // SetLimit creates or changes a rate or concurrency limit.
-func (e *Engine) SetLimit(ctx context.Context, l *fsmpb.Limit) (index uint64, err error) {
-	return e.executeUrgent(ctx, &fsmpb.Command{Kind: &fsmpb.Command_SetLimit{SetLimit: &fsmpb.SetLimit{Limit: l}}})
+func (e *Engine) SetLimit(ctx context.Context, c *fsmpb.SetLimit) (index uint64, err error) {
+	return e.executeUrgent(ctx, &fsmpb.Command{Kind: &fsmpb.Command_SetLimit{SetLimit: c}})
 }
 
 // DeleteLimit removes a limit.

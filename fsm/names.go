@@ -19,6 +19,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/nodestats"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/revision"
 	"github.com/fanfold/fanfold/fsm/internal/schedules"
 	"github.com/fanfold/fanfold/fsm/internal/signals"
 	"github.com/fanfold/fanfold/fsm/internal/tasklog"
@@ -240,6 +241,7 @@ const (
 	VersionManageJobs  = meta.VersionManageJobs
 	VersionAnswers     = meta.VersionAnswers
 	VersionBreakpoints = meta.VersionBreakpoints
+	VersionConditions  = meta.VersionConditions
 	VersionMetricsRole = meta.VersionMetricsRole
 	VersionBounds      = meta.VersionBounds
 	VersionAudit       = meta.VersionAudit
@@ -555,3 +557,6 @@ func ParseCron(expr, seed string) (*CronSpec, error) { return cron.Parse(expr, s
 // WholeCron rewrites a cron expression that ParseCron would misread, and returns any other
 // unchanged.
 func WholeCron(expr, seed string) string { return cron.Whole(expr, seed) }
+
+// CheckRevision is the check of create_only and expected_revision, for a leader before VersionConditions.
+var CheckRevision = revision.Check

@@ -55,6 +55,7 @@ const layers = `
 // earlier lines, so dispatch and job do not know each other.
 var kernelOrder = [][]string{
 	{"fsm/internal/refusal"},
+	{"fsm/internal/revision"},
 	{"fsm/internal/meta"},
 	{"fsm/internal/headcache"},
 	{"fsm/internal/nodestats"},

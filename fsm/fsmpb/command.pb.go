@@ -1697,14 +1697,16 @@ func (x *Deed) GetWhat() string {
 
 // SetNamespace sets the quotas of a namespace. An absent field is unchanged, and 0 means unlimited.
 type SetNamespace struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Jobs          *uint64                `protobuf:"varint,2,opt,name=jobs,proto3,oneof" json:"jobs,omitempty"`   // unfinished jobs
-	Bytes         *uint64                `protobuf:"varint,3,opt,name=bytes,proto3,oneof" json:"bytes,omitempty"` // of the inputs and results of all its jobs
-	Rate          *Rate                  `protobuf:"bytes,4,opt,name=rate,proto3" json:"rate,omitempty"`          // of submissions
-	Slots         *uint64                `protobuf:"varint,5,opt,name=slots,proto3,oneof" json:"slots,omitempty"` // concurrent tasks
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Name             string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Jobs             *uint64                `protobuf:"varint,2,opt,name=jobs,proto3,oneof" json:"jobs,omitempty"`                                           // unfinished jobs
+	Bytes            *uint64                `protobuf:"varint,3,opt,name=bytes,proto3,oneof" json:"bytes,omitempty"`                                         // of the inputs and results of all its jobs
+	Rate             *Rate                  `protobuf:"bytes,4,opt,name=rate,proto3" json:"rate,omitempty"`                                                  // of submissions
+	Slots            *uint64                `protobuf:"varint,5,opt,name=slots,proto3,oneof" json:"slots,omitempty"`                                         // concurrent tasks
+	CreateOnly       bool                   `protobuf:"varint,90,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"`                  // see package revision; from version 12
+	ExpectedRevision string                 `protobuf:"bytes,91,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"` // see package revision; from version 12
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SetNamespace) Reset() {
@@ -1770,6 +1772,20 @@ func (x *SetNamespace) GetSlots() uint64 {
 		return *x.Slots
 	}
 	return 0
+}
+
+func (x *SetNamespace) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *SetNamespace) GetExpectedRevision() string {
+	if x != nil {
+		return x.ExpectedRevision
+	}
+	return ""
 }
 
 type Rate struct {
@@ -2508,29 +2524,31 @@ func (x *JobOptions) GetReplacedDescendant() []byte {
 
 // SetSchedule creates or updates a schedule. Exactly one of cron and every_ms is set.
 type SetSchedule struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Cron          string                 `protobuf:"bytes,3,opt,name=cron,proto3" json:"cron,omitempty"`                          // five or six fields, see fsm/internal/cron
-	EveryMs       int64                  `protobuf:"varint,4,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"`    // interval between runs, counted from start_ms or the schedule's creation
-	Zone          string                 `protobuf:"bytes,5,opt,name=zone,proto3" json:"zone,omitempty"`                          // name of cron's time zone, for display
-	ZoneData      []byte                 `protobuf:"bytes,6,opt,name=zone_data,json=zoneData,proto3" json:"zone_data,omitempty"`  // the zone's rules, as the proposer's TZif file; empty = UTC
-	Graph         []byte                 `protobuf:"bytes,7,opt,name=graph,proto3" json:"graph,omitempty"`                        // of the jobs, dag.Encode
-	Input         *Value                 `protobuf:"bytes,8,opt,name=input,proto3" json:"input,omitempty"`                        // of the jobs, inline
-	RetainMs      int64                  `protobuf:"varint,9,opt,name=retain_ms,json=retainMs,proto3" json:"retain_ms,omitempty"` // as in SubmitJob
-	Options       []byte                 `protobuf:"bytes,10,opt,name=options,proto3" json:"options,omitempty"`                   // JobOptions, as in SubmitJob
-	Missed        Missed                 `protobuf:"varint,11,opt,name=missed,proto3,enum=fanfold.fsm.v1.Missed" json:"missed,omitempty"`
-	MissedMax     uint32                 `protobuf:"varint,12,opt,name=missed_max,json=missedMax,proto3" json:"missed_max,omitempty"` // with FIRE_ALL, how many of the newest missed runs to start; 0 = 100
-	Overlap       Overlap                `protobuf:"varint,13,opt,name=overlap,proto3,enum=fanfold.fsm.v1.Overlap" json:"overlap,omitempty"`
-	StartMs       int64                  `protobuf:"varint,14,opt,name=start_ms,json=startMs,proto3" json:"start_ms,omitempty"`            // no run before this time; 0 = no limit
-	EndMs         int64                  `protobuf:"varint,15,opt,name=end_ms,json=endMs,proto3" json:"end_ms,omitempty"`                  // no run at or after this time; 0 = no limit
-	JitterMs      int64                  `protobuf:"varint,16,opt,name=jitter_ms,json=jitterMs,proto3" json:"jitter_ms,omitempty"`         // maximum random delay of a run
-	LateMs        int64                  `protobuf:"varint,17,opt,name=late_ms,json=lateMs,proto3" json:"late_ms,omitempty"`               // a run that is this late counts as missed; 0 = never (with SKIP: 60,000)
-	Paused        bool                   `protobuf:"varint,18,opt,name=paused,proto3" json:"paused,omitempty"`                             // creates the schedule paused; ignored for an existing one
-	ZoneRelease   string                 `protobuf:"bytes,19,opt,name=zone_release,json=zoneRelease,proto3" json:"zone_release,omitempty"` // IANA release of zone_data; since version 2
-	ByName        bool                   `protobuf:"varint,20,opt,name=by_name,json=byName,proto3" json:"by_name,omitempty"`               // each run takes the current workflow with the name of graph; since version 7
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Namespace        string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name             string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Cron             string                 `protobuf:"bytes,3,opt,name=cron,proto3" json:"cron,omitempty"`                          // five or six fields, see fsm/internal/cron
+	EveryMs          int64                  `protobuf:"varint,4,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"`    // interval between runs, counted from start_ms or the schedule's creation
+	Zone             string                 `protobuf:"bytes,5,opt,name=zone,proto3" json:"zone,omitempty"`                          // name of cron's time zone, for display
+	ZoneData         []byte                 `protobuf:"bytes,6,opt,name=zone_data,json=zoneData,proto3" json:"zone_data,omitempty"`  // the zone's rules, as the proposer's TZif file; empty = UTC
+	Graph            []byte                 `protobuf:"bytes,7,opt,name=graph,proto3" json:"graph,omitempty"`                        // of the jobs, dag.Encode
+	Input            *Value                 `protobuf:"bytes,8,opt,name=input,proto3" json:"input,omitempty"`                        // of the jobs, inline
+	RetainMs         int64                  `protobuf:"varint,9,opt,name=retain_ms,json=retainMs,proto3" json:"retain_ms,omitempty"` // as in SubmitJob
+	Options          []byte                 `protobuf:"bytes,10,opt,name=options,proto3" json:"options,omitempty"`                   // JobOptions, as in SubmitJob
+	Missed           Missed                 `protobuf:"varint,11,opt,name=missed,proto3,enum=fanfold.fsm.v1.Missed" json:"missed,omitempty"`
+	MissedMax        uint32                 `protobuf:"varint,12,opt,name=missed_max,json=missedMax,proto3" json:"missed_max,omitempty"` // with FIRE_ALL, how many of the newest missed runs to start; 0 = 100
+	Overlap          Overlap                `protobuf:"varint,13,opt,name=overlap,proto3,enum=fanfold.fsm.v1.Overlap" json:"overlap,omitempty"`
+	StartMs          int64                  `protobuf:"varint,14,opt,name=start_ms,json=startMs,proto3" json:"start_ms,omitempty"`                           // no run before this time; 0 = no limit
+	EndMs            int64                  `protobuf:"varint,15,opt,name=end_ms,json=endMs,proto3" json:"end_ms,omitempty"`                                 // no run at or after this time; 0 = no limit
+	JitterMs         int64                  `protobuf:"varint,16,opt,name=jitter_ms,json=jitterMs,proto3" json:"jitter_ms,omitempty"`                        // maximum random delay of a run
+	LateMs           int64                  `protobuf:"varint,17,opt,name=late_ms,json=lateMs,proto3" json:"late_ms,omitempty"`                              // a run that is this late counts as missed; 0 = never (with SKIP: 60,000)
+	Paused           bool                   `protobuf:"varint,18,opt,name=paused,proto3" json:"paused,omitempty"`                                            // creates the schedule paused; ignored for an existing one
+	ZoneRelease      string                 `protobuf:"bytes,19,opt,name=zone_release,json=zoneRelease,proto3" json:"zone_release,omitempty"`                // IANA release of zone_data; since version 2
+	ByName           bool                   `protobuf:"varint,20,opt,name=by_name,json=byName,proto3" json:"by_name,omitempty"`                              // each run takes the current workflow with the name of graph; since version 7
+	CreateOnly       bool                   `protobuf:"varint,90,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"`                  // see package revision; from version 12
+	ExpectedRevision string                 `protobuf:"bytes,91,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"` // see package revision; from version 12
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SetSchedule) Reset() {
@@ -2701,6 +2719,20 @@ func (x *SetSchedule) GetByName() bool {
 		return x.ByName
 	}
 	return false
+}
+
+func (x *SetSchedule) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *SetSchedule) GetExpectedRevision() string {
+	if x != nil {
+		return x.ExpectedRevision
+	}
+	return ""
 }
 
 // SetZones updates the time zone rules of the stored schedules.
@@ -6135,15 +6167,16 @@ type SetQueue struct {
 	// a waiting task gains one priority level per interval; 0 = 60,000; -1 = off
 	AgeingMs *int64 `protobuf:"varint,3,opt,name=ageing_ms,json=ageingMs,proto3,oneof" json:"ageing_ms,omitempty"`
 	// by fairness key, 1 to 1,000; merged into the stored weights; 0 resets to 1
-	Weights         map[string]uint32 `protobuf:"bytes,4,rep,name=weights,proto3" json:"weights,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	Success         *Retention        `protobuf:"bytes,25,opt,name=success,proto3" json:"success,omitempty"` // retention by final state; if present, replaces the setting
-	Failure         *Retention        `protobuf:"bytes,26,opt,name=failure,proto3" json:"failure,omitempty"`
-	Canceled        *Retention        `protobuf:"bytes,27,opt,name=canceled,proto3" json:"canceled,omitempty"`
-	Budget          *Budget           `protobuf:"bytes,28,opt,name=budget,proto3" json:"budget,omitempty"`                                                   // quota of unfinished jobs; if present, replaces the setting
-	LatencyTargetMs *int64            `protobuf:"varint,29,opt,name=latency_target_ms,json=latencyTargetMs,proto3,oneof" json:"latency_target_ms,omitempty"` // 0 = none; from version 9
-	StartedFirst    *bool             `protobuf:"varint,30,opt,name=started_first,json=startedFirst,proto3,oneof" json:"started_first,omitempty"`            // from version 9
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	Weights          map[string]uint32 `protobuf:"bytes,4,rep,name=weights,proto3" json:"weights,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Success          *Retention        `protobuf:"bytes,25,opt,name=success,proto3" json:"success,omitempty"` // retention by final state; if present, replaces the setting
+	Failure          *Retention        `protobuf:"bytes,26,opt,name=failure,proto3" json:"failure,omitempty"`
+	Canceled         *Retention        `protobuf:"bytes,27,opt,name=canceled,proto3" json:"canceled,omitempty"`
+	Budget           *Budget           `protobuf:"bytes,28,opt,name=budget,proto3" json:"budget,omitempty"`                                                   // quota of unfinished jobs; if present, replaces the setting
+	LatencyTargetMs  *int64            `protobuf:"varint,29,opt,name=latency_target_ms,json=latencyTargetMs,proto3,oneof" json:"latency_target_ms,omitempty"` // 0 = none; from version 9
+	StartedFirst     *bool             `protobuf:"varint,30,opt,name=started_first,json=startedFirst,proto3,oneof" json:"started_first,omitempty"`            // from version 9
+	ExpectedRevision string            `protobuf:"bytes,91,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`       // see package revision; from version 12
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SetQueue) Reset() {
@@ -6244,6 +6277,13 @@ func (x *SetQueue) GetStartedFirst() bool {
 		return *x.StartedFirst
 	}
 	return false
+}
+
+func (x *SetQueue) GetExpectedRevision() string {
+	if x != nil {
+		return x.ExpectedRevision
+	}
+	return ""
 }
 
 // Limit restricts dispatch. All fields but the last three identify it.
@@ -6358,10 +6398,12 @@ func (x *Limit) GetPartition() string {
 // SetLimit creates a limit, or changes the n, period and burst of an existing one with immediate
 // effect.
 type SetLimit struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Limit         *Limit                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Limit            *Limit                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
+	CreateOnly       bool                   `protobuf:"varint,90,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"`                  // see package revision; from version 12
+	ExpectedRevision string                 `protobuf:"bytes,91,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"` // see package revision; from version 12
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SetLimit) Reset() {
@@ -6399,6 +6441,20 @@ func (x *SetLimit) GetLimit() *Limit {
 		return x.Limit
 	}
 	return nil
+}
+
+func (x *SetLimit) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *SetLimit) GetExpectedRevision() string {
+	if x != nil {
+		return x.ExpectedRevision
+	}
+	return ""
 }
 
 // DeleteLimit removes a limit.
@@ -7888,6 +7944,7 @@ type SendSignal struct {
 	Start         *SubmitJob `protobuf:"bytes,11,opt,name=start,proto3" json:"start,omitempty"`
 	Request       bool       `protobuf:"varint,12,opt,name=request,proto3" json:"request,omitempty"` // the sender waits for a reply; requires key. Since version 6.
 	Sum           uint64     `protobuf:"varint,13,opt,name=sum,proto3" json:"sum,omitempty"`         // of the message of a function; 0: unknown. Since version 8.
+	Wait          uint64     `protobuf:"varint,90,opt,name=wait,proto3" json:"wait,omitempty"`       // only the step that waits under this Seq may get it. Since version 12.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8009,6 +8066,13 @@ func (x *SendSignal) GetRequest() bool {
 func (x *SendSignal) GetSum() uint64 {
 	if x != nil {
 		return x.Sum
+	}
+	return 0
+}
+
+func (x *SendSignal) GetWait() uint64 {
+	if x != nil {
+		return x.Wait
 	}
 	return 0
 }
@@ -8602,13 +8666,16 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x12\n" +
 	"\x04call\x18\x04 \x01(\tR\x04call\x12\x1c\n" +
 	"\tnamespace\x18\x05 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04what\x18\x06 \x01(\tR\x04what\"\xb8\x01\n" +
+	"\x04what\x18\x06 \x01(\tR\x04what\"\x86\x02\n" +
 	"\fSetNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\x04jobs\x18\x02 \x01(\x04H\x00R\x04jobs\x88\x01\x01\x12\x19\n" +
 	"\x05bytes\x18\x03 \x01(\x04H\x01R\x05bytes\x88\x01\x01\x12(\n" +
 	"\x04rate\x18\x04 \x01(\v2\x14.fanfold.fsm.v1.RateR\x04rate\x12\x19\n" +
-	"\x05slots\x18\x05 \x01(\x04H\x02R\x05slots\x88\x01\x01B\a\n" +
+	"\x05slots\x18\x05 \x01(\x04H\x02R\x05slots\x88\x01\x01\x12\x1f\n" +
+	"\vcreate_only\x18Z \x01(\bR\n" +
+	"createOnly\x12+\n" +
+	"\x11expected_revision\x18[ \x01(\tR\x10expectedRevisionB\a\n" +
 	"\x05_jobsB\b\n" +
 	"\x06_bytesB\b\n" +
 	"\x06_slots\"1\n" +
@@ -8692,7 +8759,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd7\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa5\x05\n" +
 	"\vSetSchedule\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -8715,7 +8782,10 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\alate_ms\x18\x11 \x01(\x03R\x06lateMs\x12\x16\n" +
 	"\x06paused\x18\x12 \x01(\bR\x06paused\x12!\n" +
 	"\fzone_release\x18\x13 \x01(\tR\vzoneRelease\x12\x17\n" +
-	"\aby_name\x18\x14 \x01(\bR\x06byName\";\n" +
+	"\aby_name\x18\x14 \x01(\bR\x06byName\x12\x1f\n" +
+	"\vcreate_only\x18Z \x01(\bR\n" +
+	"createOnly\x12+\n" +
+	"\x11expected_revision\x18[ \x01(\tR\x10expectedRevision\";\n" +
 	"\bSetZones\x12/\n" +
 	"\x05zones\x18\x01 \x03(\v2\x19.fanfold.fsm.v1.ZoneRulesR\x05zones\"M\n" +
 	"\tZoneRules\x12\x12\n" +
@@ -8998,7 +9068,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\rFinishUpgrade\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\"&\n" +
 	"\fSetDiskPause\x12\x16\n" +
-	"\x06paused\x18\x01 \x01(\bR\x06paused\"\xbf\x04\n" +
+	"\x06paused\x18\x01 \x01(\bR\x06paused\"\xec\x04\n" +
 	"\bSetQueue\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12 \n" +
@@ -9009,7 +9079,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\bcanceled\x18\x1b \x01(\v2\x19.fanfold.fsm.v1.RetentionR\bcanceled\x12.\n" +
 	"\x06budget\x18\x1c \x01(\v2\x16.fanfold.fsm.v1.BudgetR\x06budget\x12/\n" +
 	"\x11latency_target_ms\x18\x1d \x01(\x03H\x01R\x0flatencyTargetMs\x88\x01\x01\x12(\n" +
-	"\rstarted_first\x18\x1e \x01(\bH\x02R\fstartedFirst\x88\x01\x01\x1a:\n" +
+	"\rstarted_first\x18\x1e \x01(\bH\x02R\fstartedFirst\x88\x01\x01\x12+\n" +
+	"\x11expected_revision\x18[ \x01(\tR\x10expectedRevision\x1a:\n" +
 	"\fWeightsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01B\f\n" +
@@ -9026,9 +9097,12 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x01n\x18\x06 \x01(\x04R\x01n\x12\x1b\n" +
 	"\tperiod_ms\x18\a \x01(\x03R\bperiodMs\x12\x14\n" +
 	"\x05burst\x18\b \x01(\x04R\x05burst\x12\x1c\n" +
-	"\tpartition\x18\t \x01(\tR\tpartition\"7\n" +
+	"\tpartition\x18\t \x01(\tR\tpartition\"\x85\x01\n" +
 	"\bSetLimit\x12+\n" +
-	"\x05limit\x18\x01 \x01(\v2\x15.fanfold.fsm.v1.LimitR\x05limit\":\n" +
+	"\x05limit\x18\x01 \x01(\v2\x15.fanfold.fsm.v1.LimitR\x05limit\x12\x1f\n" +
+	"\vcreate_only\x18Z \x01(\bR\n" +
+	"createOnly\x12+\n" +
+	"\x11expected_revision\x18[ \x01(\tR\x10expectedRevision\":\n" +
 	"\vDeleteLimit\x12+\n" +
 	"\x05limit\x18\x01 \x01(\v2\x15.fanfold.fsm.v1.LimitR\x05limit\"\xe2\x01\n" +
 	"\bSaveTask\x12\x18\n" +
@@ -9152,7 +9226,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\tRetention\x12\x15\n" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x14\n" +
-	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\"\xcc\x02\n" +
+	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\"\xe0\x02\n" +
 	"\n" +
 	"SendSignal\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
@@ -9168,7 +9242,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	" \x01(\tR\x02by\x12/\n" +
 	"\x05start\x18\v \x01(\v2\x19.fanfold.fsm.v1.SubmitJobR\x05start\x12\x18\n" +
 	"\arequest\x18\f \x01(\bR\arequest\x12\x10\n" +
-	"\x03sum\x18\r \x01(\x04R\x03sum\"\xaa\x02\n" +
+	"\x03sum\x18\r \x01(\x04R\x03sum\x12\x12\n" +
+	"\x04wait\x18Z \x01(\x04R\x04wait\"\xaa\x02\n" +
 	"\n" +
 	"CreateLink\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +

@@ -172,14 +172,16 @@ func (*WebhookName_Endpoint) isWebhookName_Kind() {}
 
 // SetWebhook creates or updates a source or an endpoint.
 type SetWebhook struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          *WebhookName           `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Source        *WebhookSource         `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"` // either source or endpoint is set, matching the name's kind
-	Endpoint      *WebhookEndpoint       `protobuf:"bytes,3,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
-	Secrets       [][]byte               `protobuf:"bytes,4,rep,name=secrets,proto3" json:"secrets,omitempty"` // one or two raw keys; empty keeps the stored ones
-	Rotate        bool                   `protobuf:"varint,5,opt,name=rotate,proto3" json:"rotate,omitempty"`  // the given secret becomes the first, and the old first becomes the second
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Name             *WebhookName           `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Source           *WebhookSource         `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"` // either source or endpoint is set, matching the name's kind
+	Endpoint         *WebhookEndpoint       `protobuf:"bytes,3,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	Secrets          [][]byte               `protobuf:"bytes,4,rep,name=secrets,proto3" json:"secrets,omitempty"`                                            // one or two raw keys; empty keeps the stored ones
+	Rotate           bool                   `protobuf:"varint,5,opt,name=rotate,proto3" json:"rotate,omitempty"`                                             // the given secret becomes the first, and the old first becomes the second
+	CreateOnly       bool                   `protobuf:"varint,90,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"`                  // see package revision; from version 12
+	ExpectedRevision string                 `protobuf:"bytes,91,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"` // see package revision; from version 12
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SetWebhook) Reset() {
@@ -245,6 +247,20 @@ func (x *SetWebhook) GetRotate() bool {
 		return x.Rotate
 	}
 	return false
+}
+
+func (x *SetWebhook) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *SetWebhook) GetExpectedRevision() string {
+	if x != nil {
+		return x.ExpectedRevision
+	}
+	return ""
 }
 
 // WebhookSource turns incoming messages into jobs, or into signals for waiting jobs.
@@ -706,14 +722,17 @@ const file_fsmpb_webhook_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x18\n" +
 	"\x06source\x18\x02 \x01(\tH\x00R\x06source\x12\x1c\n" +
 	"\bendpoint\x18\x03 \x01(\tH\x00R\bendpointB\x06\n" +
-	"\x04kind\"\xe3\x01\n" +
+	"\x04kind\"\xb1\x02\n" +
 	"\n" +
 	"SetWebhook\x12/\n" +
 	"\x04name\x18\x01 \x01(\v2\x1b.fanfold.fsm.v1.WebhookNameR\x04name\x125\n" +
 	"\x06source\x18\x02 \x01(\v2\x1d.fanfold.fsm.v1.WebhookSourceR\x06source\x12;\n" +
 	"\bendpoint\x18\x03 \x01(\v2\x1f.fanfold.fsm.v1.WebhookEndpointR\bendpoint\x12\x18\n" +
 	"\asecrets\x18\x04 \x03(\fR\asecrets\x12\x16\n" +
-	"\x06rotate\x18\x05 \x01(\bR\x06rotate\"\xfa\x01\n" +
+	"\x06rotate\x18\x05 \x01(\bR\x06rotate\x12\x1f\n" +
+	"\vcreate_only\x18Z \x01(\bR\n" +
+	"createOnly\x12+\n" +
+	"\x11expected_revision\x18[ \x01(\tR\x10expectedRevision\"\xfa\x01\n" +
 	"\rWebhookSource\x12\x16\n" +
 	"\x06scheme\x18\x01 \x01(\tR\x06scheme\x12!\n" +
 	"\ftolerance_ms\x18\x02 \x01(\x03R\vtoleranceMs\x12\x1b\n" +

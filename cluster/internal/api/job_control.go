@@ -219,7 +219,8 @@ func (s *server) askBeforeChange(id fsm.JobID, c *fsmpb.ChangeInput) error {
 	}
 	v := s.host.Machine().View()
 	defer v.Close()
-	if refused, _ := v.RefuseChange(id, c.Step, c.Answers); refused != nil { // the change reports a damaged job
+	// The change itself reports a damaged job.
+	if _, refused, _ := v.RefuseChange(id, c.Step, c.Answers); refused != nil {
 		return refused
 	}
 	return nil

@@ -32,6 +32,12 @@ func (s *server) SetNamespace(
 					c.Rate = &fsmpb.Rate{N: p.Rate.N, PeriodMs: p.Rate.PeriodMs}
 				}
 			}
+			want, err := s.admit(condition{q.GetCreateOnly(), q.GetExpectedRevision()}, "a namespace with quotas", c)
+			if err != nil {
+				return nil, err
+			}
+			c.CreateOnly = want.createOnly
+			c.ExpectedRevision = want.revision
 			index, err := eng.SetNamespace(ctx, c)
 			return &apiv1.SetNamespaceResponse{Index: index}, err
 		})

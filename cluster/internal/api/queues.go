@@ -114,6 +114,11 @@ func (s *server) SetQueue(ctx context.Context, req *apiv1.SetQueueRequest) (*api
 				c.StartedFirst = set.StartedFirst
 				c.LatencyTargetMs = set.LatencyTargetMs
 			}
+			want, err := s.admit(condition{false, q.GetExpectedRevision()}, "a queue", c)
+			if err != nil {
+				return nil, err
+			}
+			c.ExpectedRevision = want.revision
 			index, err := eng.SetQueue(ctx, c)
 			return &apiv1.SetQueueResponse{Index: index}, err
 		})
@@ -209,11 +214,19 @@ var _ = declare("SetLimit", policy{roles: authz.Operate, scope: authz.Namespace,
 func (s *server) SetLimit(ctx context.Context, req *apiv1.SetLimitRequest) (*apiv1.SetLimitResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetLimit,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetLimitRequest) (*apiv1.SetLimitResponse, error) {
+			if err := checkLimitValues(q); err != nil {
+				return nil, err
+			}
 			l, err := convert.ParseLimit(q.GetLimit())
 			if err != nil {
 				return nil, err
 			}
-			index, err := eng.SetLimit(ctx, l)
+			want, err := s.admit(condition{q.GetCreateOnly(), q.GetExpectedRevision()}, "such a limit", l)
+			if err != nil {
+				return nil, err
+			}
+			c := &fsmpb.SetLimit{Limit: l, CreateOnly: want.createOnly, ExpectedRevision: want.revision}
+			index, err := eng.SetLimit(ctx, c)
 			return &apiv1.SetLimitResponse{Index: index}, err
 		})
 }
@@ -259,7 +272,7 @@ func (s *server) ListLimits(ctx context.Context, req *apiv1.ListLimitsRequest) (
 			for _, l := range append(limits, pauses...) {
 				all = append(all, &apiv1.LimitStatus{
 					Limit: convert.Limit(l.Limit), Held: l.Held, Partitions: l.Partitions,
-					Full: l.Full, FreeMs: l.FreeMS,
+					Full: l.Full, FreeMs: l.FreeMS, Revision: l.Revision,
 				})
 			}
 			n := len(limits)

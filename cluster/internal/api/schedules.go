@@ -56,6 +56,12 @@ func (s *server) SetSchedule(ctx context.Context, req *apiv1.SetScheduleRequest)
 				return nil, err
 			}
 			set.ByName = byName(q.GetSchedule())
+			want, err := s.admit(condition{q.GetCreateOnly(), q.GetExpectedRevision()}, "a schedule", set)
+			if err != nil {
+				return nil, err
+			}
+			set.CreateOnly = want.createOnly
+			set.ExpectedRevision = want.revision
 			existing, index, err := eng.SetSchedule(ctx, set)
 			return &apiv1.SetScheduleResponse{Existing: existing, Index: index}, err
 		})

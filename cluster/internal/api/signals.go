@@ -37,6 +37,9 @@ func (s *server) SendSignal(ctx context.Context, req *apiv1.SendSignalRequest) (
 				}
 				c.Job = id[:]
 			}
+			if c.Wait, err = s.admitWait(c, q.GetWait()); err != nil {
+				return nil, err
+			}
 			if err := s.checkSignalValues(eng, c, c.Value); err != nil {
 				return nil, err
 			}

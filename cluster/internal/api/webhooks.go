@@ -33,6 +33,12 @@ func (s *server) SetWebhook(ctx context.Context, req *apiv1.SetWebhookRequest) (
 			if err != nil {
 				return nil, err
 			}
+			want, err := s.admit(condition{q.GetCreateOnly(), q.GetExpectedRevision()}, "a webhook", c)
+			if err != nil {
+				return nil, err
+			}
+			c.CreateOnly = want.createOnly
+			c.ExpectedRevision = want.revision
 			created, index, err := eng.SetWebhook(ctx, c)
 			return &apiv1.SetWebhookResponse{Created: created, Secret: made, Index: index}, err
 		})
@@ -178,6 +184,19 @@ func listWebhooks(v *fsm.View, q *apiv1.ListWebhooksRequest) (*apiv1.ListWebhook
 	ns, err := convert.ParseNamespace(q.GetNamespace())
 	if err != nil {
 		return nil, err
+	}
+	if name := q.GetSource(); name != "" {
+		source, err := v.Source(ns, name)
+		if errors.Is(err, fsm.ErrNotFound) {
+			return &apiv1.ListWebhooksResponse{Index: v.Index()}, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		status := convert.WebhookSource(source)
+		status.Source.Graph = source.Graph
+		status.Source.Options = convert.StoredOptions(source.Options)
+		return &apiv1.ListWebhooksResponse{Index: v.Index(), Sources: []*apiv1.WebhookSourceStatus{status}}, nil
 	}
 	sources, err := v.Sources(ns)
 	if err != nil {

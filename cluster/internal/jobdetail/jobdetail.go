@@ -9,6 +9,8 @@ import (
 	"context"
 	"io"
 
+	"google.golang.org/protobuf/proto"
+
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -18,6 +20,14 @@ type Reader interface {
 	TraceJob(ctx context.Context, namespace, id string) (*Trace, error)
 	// CopyStepValue writes a JSON document to w. It stops at the first error of w.
 	CopyStepValue(ctx context.Context, of Value, w io.Writer) error
+}
+
+// Adviser tells the dashboard's forms what to offer and what to ask.
+type Adviser interface {
+	// Permits reports whether the caller's role may make requests of this type.
+	Permits(ctx context.Context, request proto.Message) bool
+	// ChangeQuestions returns what a change of an input would have to answer.
+	ChangeQuestions(ctx context.Context, q *apiv1.ChangeInputRequest) ([]*apiv1.Question, error)
 }
 
 // Trace is a job with the history of its steps.

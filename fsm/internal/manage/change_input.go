@@ -38,7 +38,7 @@ func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
 	var repeated []uint32
 	if r == nil && t.Since(meta.VersionAnswers) {
 		t.SpendSteps(j)
-		repeated, r = AdmitChange(t, j, c.Step, c.Answers, func(i uint32) *refusal.Refusal {
+		repeated, _, r = AdmitChange(t, j, c.Step, c.Answers, func(i uint32) *refusal.Refusal {
 			return mayChangeInput(t, j, i)
 		})
 	}

@@ -14,10 +14,9 @@ import (
 // steps that get a new key. mayChange has the refusals of a step that no answer lifts.
 func AdmitChange(
 	a Records, j *job.Job, step string, given *fsmpb.Answers, mayChange func(i uint32) *refusal.Refusal,
-) (repeated []uint32, r *refusal.Refusal) {
+) (repeated []uint32, questions Questions, r *refusal.Refusal) {
 	reader := newEffectsReader(a)
 	given = withoutEpochs(given)
-	var questions Questions
 	output := dag.Step{Input: j.Plan.Graph.Output}
 	isRead := step != "" || output.Reads(dag.OpInput) || j.Plan.Graph.Again != nil
 	for n, h := range a.History(j) {
@@ -28,7 +27,7 @@ func AdmitChange(
 			continue
 		}
 		if r := mayChange(i); r != nil {
-			return nil, r
+			return nil, questions, r
 		}
 		if j.Steps[i].State.Ended() || (s.Child() && h.Began) { // a child has a copy of the old one
 			continue
@@ -45,17 +44,17 @@ func AdmitChange(
 				continue
 			}
 			if s.Function() {
-				return nil, refusal.New(refusal.CodeConflict,
+				return nil, questions, refusal.New(refusal.CodeConflict,
 					"a change cannot give step %s a new key: "+adviseRepair, e.Label)
 			}
 			repeated = append(repeated, i)
 		}
 	}
 	if !isRead {
-		return nil, refusal.New(refusal.CodeConflict, "no remaining step of job %s reads its input, so nothing "+
+		return nil, questions, refusal.New(refusal.CodeConflict, "no remaining step of job %s reads its input, so nothing "+
 			"was changed: change the input of one step with --step, or that of its child job", j.ID)
 	}
-	return repeated, questions.Refusal("change", j)
+	return repeated, questions, questions.Refusal("change", j)
 }
 
 // readsJobInput is readsInput for any reader. A step with an input of its own no longer reads the job's.

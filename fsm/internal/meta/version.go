@@ -186,6 +186,8 @@ const (
 	VersionSetAside   = Version12 // a signal that does not decode is set aside, and its wait goes on
 	VersionLinksClose = Version12 // a link that sends a signal closes when its wait ends
 
+	VersionConditions = Version12 // create_only, expected_revision and SendSignal.wait
+
 	VersionMetricsRole = Version12 // tokens.Metrics
 
 	VersionRenamedFields = Version12 // job.Step.OtherTypes and FailTask.renamed_field

@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/queues"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/revision"
 	"github.com/fanfold/fanfold/fsm/internal/signals"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
@@ -19,6 +20,36 @@ type Quota struct {
 	Rate     uint64 // submissions per period; all of them may arrive in one burst
 	PeriodMS int64  // the period of Rate
 	Slots    uint64 // tasks that run at a time, enforced by a concurrency limit
+}
+
+// Revision returns "" if there is no quota.
+func (q Quota) Revision() string {
+	if q == (Quota{}) {
+		return ""
+	}
+	var e record.Encoder
+	e.Uints([]uint64{q.Jobs, q.Bytes, q.Rate, uint64(q.PeriodMS), q.Slots})
+	return revision.Of(e)
+}
+
+func (q Quota) changedBy(c *fsmpb.SetNamespace) Quota {
+	if c.Jobs != nil {
+		q.Jobs = c.GetJobs()
+	}
+	if c.Bytes != nil {
+		q.Bytes = c.GetBytes()
+	}
+	if c.Rate != nil {
+		q.Rate = c.Rate.N
+		q.PeriodMS = c.Rate.PeriodMs
+		if q.Rate == 0 {
+			q.PeriodMS = 0
+		}
+	}
+	if c.Slots != nil {
+		q.Slots = c.GetSlots()
+	}
+	return q
 }
 
 // namespace is the record of a namespace that has a quota or is being deleted.
@@ -81,7 +112,7 @@ const (
 // omits keep their values.
 //
 // Refusals: INVALID, TOO_LARGE (too many namespaces have quotas), CONFLICT (the namespace is being
-// deleted).
+// deleted, or the condition is not met).
 func SetNamespace(t *txn.Tx, c *fsmpb.SetNamespace) txn.Answer {
 	n := allNamespaces(t)[c.Name]
 	switch {
@@ -102,25 +133,24 @@ func SetNamespace(t *txn.Tx, c *fsmpb.SetNamespace) txn.Answer {
 			"%d namespaces have quotas, the maximum: remove one with `fanfold namespace set NAME --jobs none`",
 			namespacesMax)
 	}
+	var old Quota
+	if n != nil {
+		old = n.Quota
+	}
+	next := old.changedBy(c)
+	if revision.IsSet(c) && t.Since(meta.VersionConditions) {
+		if r := revision.Check(c, "a namespace with quotas", old.Revision(), next == old); r != nil {
+			return txn.Answer{Refusal: r}
+		}
+	}
 	if n == nil {
 		n = addNamespace(t, c.Name)
 	}
-	if c.Jobs != nil {
-		n.Jobs = c.GetJobs()
-	}
-	if c.Bytes != nil {
-		n.Bytes = c.GetBytes()
-	}
+	n.Quota = next
 	if c.Rate != nil {
-		n.Rate = c.Rate.N
-		n.PeriodMS = c.Rate.PeriodMs
 		n.arrival = 0
-		if n.Rate == 0 {
-			n.PeriodMS = 0
-		}
 	}
 	if c.Slots != nil {
-		n.Slots = c.GetSlots()
 		queues.SetSlots(t, n.name, n.Slots)
 	}
 	if n.Quota == (Quota{}) {

@@ -6,8 +6,10 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/revision"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
@@ -23,7 +25,7 @@ const (
 // for Client.SetLimit. The limit applies from this entry on. A concurrency limit counts the
 // existing leases too; a window or rate limit counts only the grants since its creation.
 //
-// Refusals: INVALID, TOO_LARGE (too many limits or names).
+// Refusals: INVALID, TOO_LARGE (too many limits or names), CONFLICT (the condition is not met).
 func SetLimit(t *txn.Tx, c *fsmpb.SetLimit) txn.Answer {
 	if isPause(t, c.Limit) {
 		return pauseTask(t, c.Limit)
@@ -32,7 +34,18 @@ func SetLimit(t *txn.Tx, c *fsmpb.SetLimit) txn.Answer {
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	if i := slices.IndexFunc(t.AllLimits(), func(l *dispatch.Limit) bool { return l.Same(p) }); i >= 0 {
+	i := slices.IndexFunc(t.AllLimits(), func(l *dispatch.Limit) bool { return l.Same(p) })
+	if revision.IsSet(c) && t.Since(meta.VersionConditions) {
+		current := ""
+		if i >= 0 {
+			current = t.AllLimits()[i].Revision()
+		}
+		next := dispatch.Limit{N: p.N, Period: p.PeriodMs, Burst: p.Burst}
+		if r := revision.Check(c, "such a limit", current, next.Revision() == current); r != nil {
+			return txn.Answer{Refusal: r}
+		}
+	}
+	if i >= 0 {
 		changeLimit(t, t.AllLimits()[i], p)
 		return txn.Answer{}
 	}

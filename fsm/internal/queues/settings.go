@@ -9,13 +9,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/revision"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
 // SetQueue changes the settings of a queue, for Client.SetQueue, and creates the queue if
 // necessary. Settings that the command omits keep their values.
 //
-// Refusals: INVALID, TOO_LARGE (too many queues or weights).
+// Refusals: INVALID, TOO_LARGE (too many queues or weights), CONFLICT (another revision).
 func SetQueue(t *txn.Tx, c *fsmpb.SetQueue) txn.Answer {
 	if !refusal.ValidName(c.Namespace) || !refusal.ValidName(c.Queue) {
 		return txn.Reject(refusal.CodeInvalid, "namespace and queue names must be 1 to 255 bytes, without control characters")
@@ -37,7 +38,8 @@ func SetQueue(t *txn.Tx, c *fsmpb.SetQueue) txn.Answer {
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	if r := cmp.Or(checkQuotaAndRetention(c), checkLatencyTarget(t, c), checkOrder(t, c)); r != nil {
+	if r := cmp.Or(checkQuotaAndRetention(c), checkLatencyTarget(t, c), checkOrder(t, c),
+		checkRevision(t, c, weights)); r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	q := t.EnsureQueue(c.Namespace, c.Queue)
@@ -55,6 +57,40 @@ func SetQueue(t *txn.Tx, c *fsmpb.SetQueue) txn.Answer {
 	q.Weights = weights
 	t.TouchQueue(q)
 	return txn.Answer{}
+}
+
+// queueCondition is a revision.Condition. Any job creates a queue, so there is no create-only.
+type queueCondition struct{ *fsmpb.SetQueue }
+
+func (queueCondition) GetCreateOnly() bool { return false }
+
+// checkRevision compares the queue with the command's condition. weights are the merged ones.
+func checkRevision(t *txn.Tx, c *fsmpb.SetQueue, weights map[string]uint32) *refusal.Refusal {
+	if c.ExpectedRevision == "" || !t.Since(meta.VersionConditions) {
+		return nil
+	}
+	q := t.Env.FindQueue(c.Namespace, c.Queue)
+	if q == nil || q.Deleted {
+		return revision.Check(queueCondition{c}, "a queue", "", false)
+	}
+	next := dispatch.Queue{Control: new(dispatch.QueueSettings)}
+	next.AgeingMS = *cmp.Or(c.AgeingMs, &q.AgeingMS)
+	next.StartedFirst = *cmp.Or(c.StartedFirst, &q.StartedFirst)
+	next.Weights = weights
+	if q.Control != nil {
+		*next.Control = *q.Control
+	}
+	next.Control.LatencyTargetMS = *cmp.Or(c.LatencyTargetMs, &next.Control.LatencyTargetMS)
+	if c.Budget != nil {
+		next.Control.Budget, _ = budgetOf(c.Budget)
+	}
+	for i, keep := range []*fsmpb.Retention{c.Success, c.Failure, c.Canceled} {
+		if keep != nil {
+			next.Control.Keep[i], _ = retentionOf(keep)
+		}
+	}
+	current := q.Revision()
+	return revision.Check(queueCondition{c}, "a queue", current, next.Revision() == current)
 }
 
 func checkOrder(t *txn.Tx, c *fsmpb.SetQueue) *refusal.Refusal {

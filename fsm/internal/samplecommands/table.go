@@ -274,4 +274,10 @@ var Table = []Row{
 	{Golden: &fsmpb.ChangeInput{Job: id, Input: one, Answers: answers}},
 	{Golden: &fsmpb.StartRedrive{Id: id, Bulk: &fsmpb.Bulk{Action: fsmpb.Bulk_RETRY, Answers: answers}}},
 	{Golden: &fsmpb.StartRedrive{Id: id, Bulk: &fsmpb.Bulk{Action: fsmpb.Bulk_RESUME, Force: true}}},
+	{NotModeled: dispatchOnly, Golden: &fsmpb.SetQueue{Queue: "q", ExpectedRevision: "r"}},
+	{NotModeled: dispatchOnly, Golden: &fsmpb.SetLimit{CreateOnly: true, ExpectedRevision: "r"}},
+	{NotModeled: wholeJobs, Golden: &fsmpb.SetSchedule{CreateOnly: true, ExpectedRevision: "r"}},
+	{NotModeled: noExistingJob, Golden: &fsmpb.SetWebhook{CreateOnly: true, ExpectedRevision: "r"}},
+	{NotModeled: noExistingJob, Golden: &fsmpb.SetNamespace{CreateOnly: true, ExpectedRevision: "r"}},
+	{Golden: &fsmpb.SendSignal{Job: id, Wait: 1}},
 }

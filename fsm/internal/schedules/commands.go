@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/revision"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
@@ -22,7 +23,7 @@ import (
 // jitter has delayed. Any other change takes effect with the next run. Running jobs continue.
 // Repeating the command changes only the update time.
 //
-// Refusals: INVALID, TOO_LARGE (graph, input or number of schedules), TYPE_MISMATCH.
+// Refusals: INVALID, TOO_LARGE (graph, input or number of schedules), TYPE_MISMATCH, CONFLICT.
 func SetSchedule(t *txn.Tx, c *fsmpb.SetSchedule) txn.Answer {
 	s, r := newSchedule(c)
 	if r == nil {
@@ -34,6 +35,12 @@ func SetSchedule(t *txn.Tx, c *fsmpb.SetSchedule) txn.Answer {
 	s.createdMS, s.updatedMS = t.Now, t.Now
 	s.byName = c.ByName && t.Since(meta.VersionCatalog)
 	old := loadSchedule(t, s.namespace, s.name)
+	if revision.IsSet(c) && t.Since(meta.VersionConditions) {
+		current := old.revision()
+		if r := revision.Check(c, "a schedule", current, s.revision() == current); r != nil {
+			return txn.Answer{Refusal: r}
+		}
+	}
 	if n := t.Counters().SchedulesCreated - t.Counters().SchedulesDeleted; old == nil && n >= SchedulesMax {
 		return txn.Reject(refusal.CodeTooLarge, "the cluster has %d schedules, the limit is %d: delete unused ones", n, SchedulesMax)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/cron"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
+	"github.com/fanfold/fanfold/fsm/internal/revision"
 )
 
 // In the records below, the times of runs are wall times for a cron schedule and elapsed times for
@@ -69,6 +70,27 @@ type schedule struct {
 
 	ticks ticker
 	loc   *time.Location
+}
+
+// revision returns "" for a nil schedule. It leaves out what changes without an edit: the zone's
+// rules, and the graph of a workflow that is scheduled by name.
+func (s *schedule) revision() string {
+	if s == nil {
+		return ""
+	}
+	var e record.Encoder
+	e.Strs([]string{s.cron, s.zone, s.workflow})
+	e.Bool(s.byName)
+	if !s.byName {
+		e.Bytes(s.graph)
+	}
+	e.Bytes(s.input)
+	e.Bytes(s.options)
+	e.Uints([]uint64{uint64(s.missed), uint64(s.missedMax), uint64(s.overlap)})
+	for _, ms := range []int64{s.everyMS, s.retainMS, s.startMS, s.endMS, s.jitterMS, s.lateLimit()} {
+		e.Int(ms)
+	}
+	return revision.Of(e)
 }
 
 // ticker is a cron.Spec or a cron.Every.

@@ -14,6 +14,7 @@ import (
 type ScheduleView struct {
 	Set                  *fsmpb.SetSchedule // the definition, with the current value of Paused
 	Workflow             string
+	Revision             string
 	CreatedMS, UpdatedMS int64
 	Note                 string // why it is paused, or a problem with its cron expression
 	NextTickMS           int64  // 0 if it is paused or has no more runs
@@ -100,7 +101,7 @@ func (v View) schedule(namespace, name string) *ScheduleView {
 		UpdatedMS: v.State.Shown(s.updatedMS), Note: s.note(a),
 		NextTickMS: wall(a.next), NextDueMS: wall(a.due), WaitingTickMS: wall(a.waiting), Running: a.running,
 		Fired: a.fired, Skipped: a.skipped, Missed: a.missed, Refused: a.refused, Holding: v.blockingJob(s, a),
-		results: a.results,
+		results: a.results, Revision: s.revision(),
 	}
 	if raw := v.Disk.Get(keyZone(s.zone)); s.zone != "" && raw != nil {
 		if z := decodeZone(raw); bytes.Equal(z.data, s.zoneData) {

@@ -98,6 +98,11 @@ func route(t *txn.Tx, c *fsmpb.SendSignal, key string, l *bufferedSignal, from t
 	if !t.Since(meta.VersionSignalBuffers) {
 		return toJobV4(t, j, l, key, dedup)
 	}
+	if c.Wait != 0 && t.Since(meta.VersionConditions) {
+		if r := checkWait(t, j, c); r != nil {
+			return txn.Answer{Refusal: r}
+		}
+	}
 	l.direct = c.Unique == "" && marksDirect(t, j)
 	if r := accept(t, j, l, false); r != nil {
 		return txn.Answer{Refusal: r}
@@ -105,6 +110,33 @@ func route(t *txn.Tx, c *fsmpb.SendSignal, key string, l *bufferedSignal, from t
 	remember(t, key, dedup)
 	deliverBuffered(t, j)
 	return txn.Answer{Job: j.ID, State: j.State}
+}
+
+// checkWait rejects a signal unless the wait that it names is the one that will get it. Otherwise
+// a second answer to one question would be buffered, and approve the job's next one.
+func checkWait(t *txn.Tx, j *job.Job, c *fsmpb.SendSignal) *refusal.Refusal {
+	t.SpendSteps(j)
+	isOpen, hasRival := false, false
+	for n := range j.Steps {
+		i, s := uint32(n), j.Plan.Steps[n].Step
+		switch seq := j.Steps[n].Seq; {
+		case listens(j, i) && s.Task == c.Name:
+			isOpen = isOpen || seq == c.Wait
+			hasRival = hasRival || seq < c.Wait
+		case s.Function() && j.Steps[n].State == record.TaskWaiting && seq == c.Wait:
+			isOpen = job.AwaitsSignal(t, j.Ref(i), c.Name)
+		}
+	}
+	switch {
+	case !isOpen || j.State.Ended():
+		return refusal.New(refusal.CodeConflict, "the wait of job %s for the signal %s has ended", j.ID, c.Name)
+	case loadInbox(t, j).find(c.Name) != nil:
+		return refusal.New(refusal.CodeConflict, "job %s already has a signal %s for this wait", j.ID, c.Name)
+	case hasRival:
+		return refusal.New(refusal.CodeConflict,
+			"another step of job %s has waited longer for the signal %s: answer that one first", j.ID, c.Name)
+	}
+	return nil
 }
 
 // accept adds a signal to a job's inbox. With force it does so even if no remaining step will

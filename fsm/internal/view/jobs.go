@@ -83,6 +83,7 @@ type StepView struct {
 	After            []string
 	MaxParallel      uint32 // a map that has started: how many items may run at once
 	Tolerate         uint64 // a map that has started: how many items may fail
+	Wait             uint64 // a signal step or a function that waits: identifies the wait
 	Function         bool   // the task is a durable function
 }
 
@@ -243,6 +244,9 @@ func (v View) step(j *job.Job, g *dag.Graph, i uint32) StepView {
 	view := StepView{
 		Name: gs.Name, Kind: string(gs.Kind), Task: gs.What(), Function: gs.Function(), State: s.State,
 		Attempts: s.Attempts, Crashes: s.Crashes, DueMS: v.due(j, gs, &s.Task), Total: 1,
+	}
+	if s.State == record.TaskWaiting && (gs.Kind == dag.StepSignal || gs.Function()) {
+		view.Wait = s.Seq
 	}
 	if m := v.childProgress(j, gs, i); m != nil {
 		done := m.Next - m.Live

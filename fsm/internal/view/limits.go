@@ -14,6 +14,7 @@ import (
 // all partitions.
 type LimitView struct {
 	Limit      *fsmpb.Limit
+	Revision   string
 	Held       uint64 // CONCURRENCY: current leases; WINDOW: attempts started in the last period
 	Partitions uint64 // per-partition limit: the number of partitions that it tracks
 	FreeMS     int64  // unless per-partition: when the next attempt may start; 0 = now, or when a lease ends
@@ -78,7 +79,7 @@ func (v View) PausesAt(namespace string, wallMS int64) (all []LimitView, err err
 }
 
 func (v View) limit(l *dispatch.Limit, now int64) LimitView {
-	view := LimitView{Limit: l.Proto()}
+	view := LimitView{Limit: l.Proto(), Revision: l.Revision()}
 	for _, s := range l.States {
 		view.Held += s.Held
 		for _, b := range s.Times {

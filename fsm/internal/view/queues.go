@@ -21,6 +21,7 @@ type QueueView struct {
 	AgeingMS        int64             // waiting time that raises a task by one priority level; -1 = off
 	Weights         map[string]uint32 // weights of partitions; the default is 1
 	Jobs            QueueJobs
+	Revision        string
 }
 
 // Queue returns a queue, or ErrNotFound.
@@ -76,6 +77,7 @@ func (v View) Queues() (all []QueueView, err error) {
 	for id, q := range queues {
 		byID[id] = queueView(q)
 		byID[id].Jobs = v.queueJobs(q)
+		byID[id].Revision = q.Revision()
 	}
 	sessions, err := v.Sessions()
 	if err != nil {
@@ -175,6 +177,7 @@ func (v View) queueJobs(q *dispatch.Queue) QueueJobs {
 		return out
 	}
 	c := dispatch.DecodeQueueSettings(bytes.Clone(b))
+	q.Control = c // for its revision
 	out.Draining = c.Draining
 	out.LatencyTargetMS = c.LatencyTargetMS
 	out.ResumedMS = v.State.Shown(c.ResumedMS)

@@ -107,18 +107,20 @@ func (v View) RepairHint(id record.JobID) (hint *manage.RepairHint, err error) {
 }
 
 // RefuseChange returns the questions about a new input of an unfinished job, or of its named step.
-func (v View) RefuseChange(id record.JobID, step string, given *fsmpb.Answers) (r *refusal.Refusal, err error) {
+func (v View) RefuseChange(
+	id record.JobID, step string, given *fsmpb.Answers,
+) (q manage.Questions, r *refusal.Refusal, err error) {
 	defer record.Catch(&err)
 	family := v.records()
 	if j := family.Job(id); j != nil && !j.State.Ended() {
 		var repeated []uint32
-		repeated, r = manage.AdmitChange(family, j, step, given, func(uint32) *refusal.Refusal { return nil })
+		repeated, q, r = manage.AdmitChange(family, j, step, given, func(uint32) *refusal.Refusal { return nil })
 		if len(repeated) > 0 && !family.Since(meta.VersionAnswers) {
 			r = refusal.New(refusal.CodeConflict, "a change can give a step a new key only after "+
 				"`fanfold cluster upgrade finish`")
 		}
 	}
-	return r, nil
+	return q, r, nil
 }
 
 // whyChanged is the reason for a step whose input changes. It quotes the error from which the retry

@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/record"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/revision"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
@@ -21,7 +22,7 @@ import (
 // Client.SetWebhookEndpoint. An update keeps the counters, and keeps the secrets if none are given.
 // It is idempotent.
 //
-// Refusals: INVALID, TOO_LARGE, TYPE_MISMATCH (in a source's graph).
+// Refusals: INVALID, TOO_LARGE, TYPE_MISMATCH (in a source's graph), CONFLICT (the condition is not met).
 func SetWebhook(t *txn.Tx, c *fsmpb.SetWebhook) txn.Answer {
 	ns := c.GetName().GetNamespace()
 	if !refusal.ValidName(ns) {
@@ -61,8 +62,23 @@ func setHookSource(t *txn.Tx, ns, name string, c *fsmpb.SetWebhook) txn.Answer {
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
+	next := *s
+	next.graph = hash
+	next.secrets = secrets
+	next.scheme = p.Scheme
+	next.events = p.Events
+	next.toleranceMS = cmp.Or(p.ToleranceMs, toleranceDefaultMS)
+	next.maxBytes = cmp.Or(p.MaxBytes, hookBytesDefault)
+	next.options, next.retainMS = p.Options, p.RetainMs
+	next.signal, next.subjectPointer = p.Signal, p.About
+	if revision.IsSet(c) && t.Since(meta.VersionConditions) {
+		isRepeat := next.revision() == s.revision() && slices.EqualFunc(secrets, s.secrets, bytes.Equal)
+		if r := revision.Check(c, "a webhook source", s.revision(), isRepeat); r != nil {
+			return txn.Answer{Refusal: r}
+		}
+	}
 	if created {
-		s.id = t.NextSeq()
+		next.id = t.NextSeq()
 		memoryOf(t.Env).sources++
 	}
 	if created || s.graph != hash {
@@ -73,14 +89,7 @@ func setHookSource(t *txn.Tx, ns, name string, c *fsmpb.SetWebhook) txn.Answer {
 			t.Unrefer(s.graph)
 		}
 	}
-	s.graph = hash
-	s.secrets = secrets
-	s.scheme = p.Scheme
-	s.events = p.Events
-	s.toleranceMS = cmp.Or(p.ToleranceMs, toleranceDefaultMS)
-	s.maxBytes = cmp.Or(p.MaxBytes, hookBytesDefault)
-	s.options, s.retainMS = p.Options, p.RetainMs
-	s.signal, s.subjectPointer = p.Signal, p.About
+	*s = next
 	setSource(t, s)
 	return txn.Answer{Created: created}
 }
@@ -158,6 +167,16 @@ func setHookEndpoint(t *txn.Tx, ns, name string, c *fsmpb.SetWebhook) txn.Answer
 	secrets, r := nextSecrets(p.secrets, c)
 	if r != nil {
 		return txn.Answer{Refusal: r}
+	}
+	if revision.IsSet(c) && t.Since(meta.VersionConditions) {
+		next := hookEndpoint{
+			url: settings.Url, events: settings.Events, workflows: settings.Workflows,
+			parallel: cmp.Or(settings.Parallel, parallelDefault), timeoutMS: cmp.Or(settings.TimeoutMs, timeoutDefaultMS),
+		}
+		isRepeat := next.revision() == p.revision() && slices.EqualFunc(secrets, p.secrets, bytes.Equal)
+		if r := revision.Check(c, "a webhook endpoint", p.revision(), isRepeat); r != nil {
+			return txn.Answer{Refusal: r}
+		}
 	}
 	if created {
 		p.id = t.NextSeq()
@@ -263,4 +282,31 @@ func nextSecrets(old [][]byte, c *fsmpb.SetWebhook) ([][]byte, *refusal.Refusal)
 		return old, nil
 	}
 	return c.Secrets, nil
+}
+
+// revision returns "" for a source that has not been set yet.
+func (s *hookSource) revision() string {
+	if s.scheme == "" {
+		return ""
+	}
+	var e record.Encoder
+	e.Strs([]string{s.scheme, s.signal, s.subjectPointer})
+	e.Strs(s.events)
+	e.Raw(s.graph[:])
+	e.Bytes(s.options)
+	e.Uints([]uint64{uint64(s.toleranceMS), uint64(s.maxBytes), uint64(s.retainMS)})
+	return revision.Of(e)
+}
+
+// revision returns "" for an endpoint that has not been set yet.
+func (p *hookEndpoint) revision() string {
+	if p.url == "" {
+		return ""
+	}
+	var e record.Encoder
+	e.Str(p.url)
+	e.Strs(p.events)
+	e.Strs(p.workflows)
+	e.Uints([]uint64{uint64(p.parallel), uint64(p.timeoutMS)})
+	return revision.Of(e)
 }

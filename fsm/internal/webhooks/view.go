@@ -12,6 +12,7 @@ import (
 // must not be exposed.
 type SourceView struct {
 	Namespace, Name, Scheme         string
+	Revision                        string
 	Secrets                         [][]byte
 	ToleranceMS                     int64
 	MaxBytes                        uint32
@@ -30,6 +31,7 @@ type SourceView struct {
 type EndpointView struct {
 	ID                                         uint64
 	Namespace, Name, URL                       string
+	Revision                                   string
 	Secrets                                    [][]byte
 	Events, Workflows                          []string
 	Parallel                                   uint32
@@ -71,7 +73,7 @@ func (v View) source(s *hookSource) *SourceView {
 		Namespace: s.namespace, Name: s.name, Scheme: s.scheme, Secrets: s.secrets, ToleranceMS: s.toleranceMS, MaxBytes: s.maxBytes,
 		Events: s.events, Signal: s.signal, About: s.subjectPointer,
 		Options: s.options, RetainMS: s.retainMS, Paused: s.paused, CreatedMS: v.State.Shown(s.createdMS), LastMS: v.State.Shown(s.lastMS),
-		Received: s.received, Duplicates: s.duplicates, Remembers: s.receipts,
+		Received: s.received, Duplicates: s.duplicates, Remembers: s.receipts, Revision: s.revision(),
 	}
 	if s.makesJobs() {
 		out.Workflow, out.Graph = v.StoredGraph(s.graph).Name, v.Disk.MustGet(record.KeyGraph(s.graph))
@@ -116,7 +118,7 @@ func (v View) endpointView(p *hookEndpoint) *EndpointView {
 		Parallel: p.parallel, TimeoutMS: p.timeoutMS, Paused: p.paused, Disabled: p.disabled,
 		CreatedMS: v.State.Shown(p.createdMS), NotBeforeMS: v.State.Shown(p.notBefore),
 		Pending: p.pending, Ended: p.ended, Delivered: p.delivered, Failed: p.failed, Dropped: p.dropped,
-		LastStatus: p.lastStatus, LastError: p.lastError, LastMS: v.State.Shown(p.lastMS),
+		LastStatus: p.lastStatus, LastError: p.lastError, LastMS: v.State.Shown(p.lastMS), Revision: p.revision(),
 	}
 }
 

@@ -102,10 +102,10 @@ func (w *coreWorld) op(o Op) {
 		})
 	case "limited":
 		w.retryCall("limit", key, func(ctx context.Context, e *engine.Engine) (string, error) {
-			_, err := e.SetLimit(ctx, &fsmpb.Limit{
+			_, err := e.SetLimit(ctx, &fsmpb.SetLimit{Limit: &fsmpb.Limit{
 				Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: limitedTask,
 				Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: limitedN,
-			})
+			}})
 			return "", err
 		})
 		for i := range o.N {

@@ -1353,6 +1353,7 @@ type StepStatus struct {
 	// a map that has started: how many items may be dead without failing the job
 	Tolerate      uint64 `protobuf:"varint,91,opt,name=tolerate,proto3" json:"tolerate,omitempty"`
 	Function      bool   `protobuf:"varint,53,opt,name=function,proto3" json:"function,omitempty"` // the task is a durable function: see ListJournal
+	Wait          uint64 `protobuf:"varint,92,opt,name=wait,proto3" json:"wait,omitempty"`         // a signal step or a function that is WAITING: identifies this wait
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1546,6 +1547,13 @@ func (x *StepStatus) GetFunction() bool {
 		return x.Function
 	}
 	return false
+}
+
+func (x *StepStatus) GetWait() uint64 {
+	if x != nil {
+		return x.Wait
+	}
+	return 0
 }
 
 type FindJobRequest struct {
@@ -5830,7 +5838,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12!\n" +
 	"\ffinally_only\x18\x04 \x01(\bR\vfinallyOnly\x12,\n" +
-	"\x12keeps_earlier_runs\x18\x05 \x01(\bR\x10keepsEarlierRuns\"\x8c\x05\n" +
+	"\x12keeps_earlier_runs\x18\x05 \x01(\bR\x10keepsEarlierRuns\"\xa0\x05\n" +
 	"\n" +
 	"StepStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -5856,7 +5864,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tdiscarded\x18# \x01(\x04R\tdiscarded\x12!\n" +
 	"\fmax_parallel\x18Z \x01(\rR\vmaxParallel\x12\x1a\n" +
 	"\btolerate\x18[ \x01(\x04R\btolerate\x12\x1a\n" +
-	"\bfunction\x185 \x01(\bR\bfunction\"\x7f\n" +
+	"\bfunction\x185 \x01(\bR\bfunction\x12\x12\n" +
+	"\x04wait\x18\\ \x01(\x04R\x04wait\"\x7f\n" +
 	"\x0eFindJobRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
 	"\bworkflow\x18\x02 \x01(\tR\bworkflow\x12\x10\n" +

@@ -148,11 +148,13 @@ func (x *SubmitRate) GetPeriodMs() int64 {
 }
 
 type SetNamespaceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Quota         *Quota                 `protobuf:"bytes,2,opt,name=quota,proto3" json:"quota,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Name             string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Quota            *Quota                 `protobuf:"bytes,2,opt,name=quota,proto3" json:"quota,omitempty"`
+	CreateOnly       bool                   `protobuf:"varint,90,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"`                  // CONFLICT if it exists with other settings
+	ExpectedRevision string                 `protobuf:"bytes,91,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"` // CONFLICT if it has another revision, unless nothing would change
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SetNamespaceRequest) Reset() {
@@ -197,6 +199,20 @@ func (x *SetNamespaceRequest) GetQuota() *Quota {
 		return x.Quota
 	}
 	return nil
+}
+
+func (x *SetNamespaceRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *SetNamespaceRequest) GetExpectedRevision() string {
+	if x != nil {
+		return x.ExpectedRevision
+	}
+	return ""
 }
 
 type SetNamespaceResponse struct {
@@ -468,6 +484,7 @@ type Namespace struct {
 	DeletedJobs    uint64                 `protobuf:"varint,13,opt,name=deleted_jobs,json=deletedJobs,proto3" json:"deleted_jobs,omitempty"`                                                // so far
 	ReplyBytes     uint64                 `protobuf:"varint,14,opt,name=reply_bytes,json=replyBytes,proto3" json:"reply_bytes,omitempty"`                                                   // the part of bytes that replies take
 	Storage        map[string]uint64      `protobuf:"bytes,15,rep,name=storage,proto3" json:"storage,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // all that it stores, in uncompressed bytes by kind
+	Revision       string                 `protobuf:"bytes,90,opt,name=revision,proto3" json:"revision,omitempty"`                                                                          // a digest of the settings, for expected_revision
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -605,6 +622,13 @@ func (x *Namespace) GetStorage() map[string]uint64 {
 		return x.Storage
 	}
 	return nil
+}
+
+func (x *Namespace) GetRevision() string {
+	if x != nil {
+		return x.Revision
+	}
+	return ""
 }
 
 // DeleteNamespaceRequest permanently deletes everything in a namespace, in the background.
@@ -833,10 +857,13 @@ const file_v1_namespaces_proto_rawDesc = "" +
 	"\n" +
 	"SubmitRate\x12\f\n" +
 	"\x01n\x18\x01 \x01(\x04R\x01n\x12\x1b\n" +
-	"\tperiod_ms\x18\x02 \x01(\x03R\bperiodMs\"R\n" +
+	"\tperiod_ms\x18\x02 \x01(\x03R\bperiodMs\"\xa0\x01\n" +
 	"\x13SetNamespaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
-	"\x05quota\x18\x02 \x01(\v2\x11.fanfold.v1.QuotaR\x05quota\",\n" +
+	"\x05quota\x18\x02 \x01(\v2\x11.fanfold.v1.QuotaR\x05quota\x12\x1f\n" +
+	"\vcreate_only\x18Z \x01(\bR\n" +
+	"createOnly\x12+\n" +
+	"\x11expected_revision\x18[ \x01(\tR\x10expectedRevision\",\n" +
 	"\x14SetNamespaceResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"~\n" +
 	"\x13GetNamespaceRequest\x12\x12\n" +
@@ -852,7 +879,7 @@ const file_v1_namespaces_proto_rawDesc = "" +
 	"\n" +
 	"namespaces\x18\x01 \x03(\v2\x15.fanfold.v1.NamespaceR\n" +
 	"namespaces\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\xb8\x04\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xd4\x04\n" +
 	"\tNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\x05quota\x18\x02 \x01(\v2\x11.fanfold.v1.QuotaR\x05quota\x12'\n" +
@@ -871,7 +898,8 @@ const file_v1_namespaces_proto_rawDesc = "" +
 	"\fdeleted_jobs\x18\r \x01(\x04R\vdeletedJobs\x12\x1f\n" +
 	"\vreply_bytes\x18\x0e \x01(\x04R\n" +
 	"replyBytes\x12<\n" +
-	"\astorage\x18\x0f \x03(\v2\".fanfold.v1.Namespace.StorageEntryR\astorage\x1a:\n" +
+	"\astorage\x18\x0f \x03(\v2\".fanfold.v1.Namespace.StorageEntryR\astorage\x12\x1a\n" +
+	"\brevision\x18Z \x01(\tR\brevision\x1a:\n" +
 	"\fStorageEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\",\n" +

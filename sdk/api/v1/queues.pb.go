@@ -710,11 +710,12 @@ func (x *GetQueueResponse) GetIndex() uint64 {
 
 // SetQueueRequest changes a queue's settings. Absent settings are left unchanged.
 type SetQueueRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          *QueueName             `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Settings      *QueueSettings         `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Name             *QueueName             `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Settings         *QueueSettings         `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	ExpectedRevision string                 `protobuf:"bytes,91,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"` // CONFLICT if it has another revision, unless nothing would change
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SetQueueRequest) Reset() {
@@ -759,6 +760,13 @@ func (x *SetQueueRequest) GetSettings() *QueueSettings {
 		return x.Settings
 	}
 	return nil
+}
+
+func (x *SetQueueRequest) GetExpectedRevision() string {
+	if x != nil {
+		return x.ExpectedRevision
+	}
+	return ""
 }
 
 type SetQueueResponse struct {
@@ -1179,6 +1187,7 @@ type Queue struct {
 	OldestWaitMs    int64                  `protobuf:"varint,29,opt,name=oldest_wait_ms,json=oldestWaitMs,proto3" json:"oldest_wait_ms,omitempty"`          // how long the oldest waiting task has waited, throttled or not
 	ThrottledWaitMs int64                  `protobuf:"varint,30,opt,name=throttled_wait_ms,json=throttledWaitMs,proto3" json:"throttled_wait_ms,omitempty"` // the same among the tasks that a limit holds back
 	Isolated        uint64                 `protobuf:"varint,31,opt,name=isolated,proto3" json:"isolated,omitempty"`                                        // waiting tasks that may have crashed workers, and run apart from others
+	Revision        string                 `protobuf:"bytes,90,opt,name=revision,proto3" json:"revision,omitempty"`                                         // a digest of the settings, for expected_revision
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1304,6 +1313,13 @@ func (x *Queue) GetIsolated() uint64 {
 	return 0
 }
 
+func (x *Queue) GetRevision() string {
+	if x != nil {
+		return x.Revision
+	}
+	return ""
+}
+
 // Limit is a rate or concurrency limit on a queue or a task. All fields but n, period_ms and burst
 // identify it.
 type Limit struct {
@@ -1417,10 +1433,12 @@ func (x *Limit) GetPartition() string {
 }
 
 type SetLimitRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Limit         *Limit                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Limit            *Limit                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
+	CreateOnly       bool                   `protobuf:"varint,90,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"`                  // CONFLICT if it exists with other settings
+	ExpectedRevision string                 `protobuf:"bytes,91,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"` // CONFLICT if it has another revision, unless nothing would change
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SetLimitRequest) Reset() {
@@ -1458,6 +1476,20 @@ func (x *SetLimitRequest) GetLimit() *Limit {
 		return x.Limit
 	}
 	return nil
+}
+
+func (x *SetLimitRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *SetLimitRequest) GetExpectedRevision() string {
+	if x != nil {
+		return x.ExpectedRevision
+	}
+	return ""
 }
 
 type SetLimitResponse struct {
@@ -1718,7 +1750,8 @@ type LimitStatus struct {
 	Partitions uint64                 `protobuf:"varint,3,opt,name=partitions,proto3" json:"partitions,omitempty"` // per-partition limit: the number of partitions being tracked
 	Full       bool                   `protobuf:"varint,4,opt,name=full,proto3" json:"full,omitempty"`             // other limits: no task may start now
 	// when the next task may start, unix ms; 0 = now, or when a lease ends
-	FreeMs        int64 `protobuf:"varint,5,opt,name=free_ms,json=freeMs,proto3" json:"free_ms,omitempty"`
+	FreeMs        int64  `protobuf:"varint,5,opt,name=free_ms,json=freeMs,proto3" json:"free_ms,omitempty"`
+	Revision      string `protobuf:"bytes,90,opt,name=revision,proto3" json:"revision,omitempty"` // a digest of the settings, for expected_revision
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1786,6 +1819,13 @@ func (x *LimitStatus) GetFreeMs() int64 {
 		return x.FreeMs
 	}
 	return 0
+}
+
+func (x *LimitStatus) GetRevision() string {
+	if x != nil {
+		return x.Revision
+	}
+	return ""
 }
 
 type SetBudgetRequest struct {
@@ -2019,10 +2059,11 @@ const file_v1_queues_proto_rawDesc = "" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"Q\n" +
 	"\x10GetQueueResponse\x12'\n" +
 	"\x05queue\x18\x01 \x01(\v2\x11.fanfold.v1.QueueR\x05queue\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"s\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xa0\x01\n" +
 	"\x0fSetQueueRequest\x12)\n" +
 	"\x04name\x18\x01 \x01(\v2\x15.fanfold.v1.QueueNameR\x04name\x125\n" +
-	"\bsettings\x18\x02 \x01(\v2\x19.fanfold.v1.QueueSettingsR\bsettings\"(\n" +
+	"\bsettings\x18\x02 \x01(\v2\x19.fanfold.v1.QueueSettingsR\bsettings\x12+\n" +
+	"\x11expected_revision\x18[ \x01(\tR\x10expectedRevision\"(\n" +
 	"\x10SetQueueResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"\x81\x04\n" +
 	"\rQueueSettings\x12 \n" +
@@ -2059,7 +2100,7 @@ const file_v1_queues_proto_rawDesc = "" +
 	"\x06purged\x18\x06 \x01(\x04R\x06purged\"4\n" +
 	"\bJobTally\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x04R\x04jobs\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\x9b\x03\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\xb7\x03\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x18\n" +
@@ -2073,7 +2114,8 @@ const file_v1_queues_proto_rawDesc = "" +
 	"\x04jobs\x18\x1c \x01(\v2\x15.fanfold.v1.QueueJobsR\x04jobs\x12$\n" +
 	"\x0eoldest_wait_ms\x18\x1d \x01(\x03R\foldestWaitMs\x12*\n" +
 	"\x11throttled_wait_ms\x18\x1e \x01(\x03R\x0fthrottledWaitMs\x12\x1a\n" +
-	"\bisolated\x18\x1f \x01(\x04R\bisolated\"\xe7\x01\n" +
+	"\bisolated\x18\x1f \x01(\x04R\bisolated\x12\x1a\n" +
+	"\brevision\x18Z \x01(\tR\brevision\"\xe7\x01\n" +
 	"\x05Limit\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x12\n" +
@@ -2083,9 +2125,12 @@ const file_v1_queues_proto_rawDesc = "" +
 	"\x01n\x18\x06 \x01(\x04R\x01n\x12\x1b\n" +
 	"\tperiod_ms\x18\a \x01(\x03R\bperiodMs\x12\x14\n" +
 	"\x05burst\x18\b \x01(\x04R\x05burst\x12\x1c\n" +
-	"\tpartition\x18\t \x01(\tR\tpartition\":\n" +
+	"\tpartition\x18\t \x01(\tR\tpartition\"\x88\x01\n" +
 	"\x0fSetLimitRequest\x12'\n" +
-	"\x05limit\x18\x01 \x01(\v2\x11.fanfold.v1.LimitR\x05limit\"(\n" +
+	"\x05limit\x18\x01 \x01(\v2\x11.fanfold.v1.LimitR\x05limit\x12\x1f\n" +
+	"\vcreate_only\x18Z \x01(\bR\n" +
+	"createOnly\x12+\n" +
+	"\x11expected_revision\x18[ \x01(\tR\x10expectedRevision\"(\n" +
 	"\x10SetLimitResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"=\n" +
 	"\x12DeleteLimitRequest\x12'\n" +
@@ -2098,7 +2143,7 @@ const file_v1_queues_proto_rawDesc = "" +
 	"\x12ListLimitsResponse\x12/\n" +
 	"\x06limits\x18\x01 \x03(\v2\x17.fanfold.v1.LimitStatusR\x06limits\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12/\n" +
-	"\x06pauses\x18\x03 \x03(\v2\x17.fanfold.v1.LimitStatusR\x06pauses\"\x97\x01\n" +
+	"\x06pauses\x18\x03 \x03(\v2\x17.fanfold.v1.LimitStatusR\x06pauses\"\xb3\x01\n" +
 	"\vLimitStatus\x12'\n" +
 	"\x05limit\x18\x01 \x01(\v2\x11.fanfold.v1.LimitR\x05limit\x12\x12\n" +
 	"\x04held\x18\x02 \x01(\x04R\x04held\x12\x1e\n" +
@@ -2106,7 +2151,8 @@ const file_v1_queues_proto_rawDesc = "" +
 	"partitions\x18\x03 \x01(\x04R\n" +
 	"partitions\x12\x12\n" +
 	"\x04full\x18\x04 \x01(\bR\x04full\x12\x17\n" +
-	"\afree_ms\x18\x05 \x01(\x03R\x06freeMs\">\n" +
+	"\afree_ms\x18\x05 \x01(\x03R\x06freeMs\x12\x1a\n" +
+	"\brevision\x18Z \x01(\tR\brevision\">\n" +
 	"\x10SetBudgetRequest\x12*\n" +
 	"\x06budget\x18\x01 \x01(\v2\x12.fanfold.v1.BudgetR\x06budget\")\n" +
 	"\x11SetBudgetResponse\x12\x14\n" +

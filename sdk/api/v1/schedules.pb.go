@@ -242,6 +242,7 @@ type ScheduleStatus struct {
 	// release of the time zone database in use, such as 2026f; "" for UTC, an interval, or rules from
 	// an unknown release
 	ZoneRelease   string `protobuf:"bytes,17,opt,name=zone_release,json=zoneRelease,proto3" json:"zone_release,omitempty"`
+	Revision      string `protobuf:"bytes,90,opt,name=revision,proto3" json:"revision,omitempty"` // a digest of the settings, for expected_revision
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -391,6 +392,13 @@ func (x *ScheduleStatus) GetHolding() *HoldingJob {
 func (x *ScheduleStatus) GetZoneRelease() string {
 	if x != nil {
 		return x.ZoneRelease
+	}
+	return ""
+}
+
+func (x *ScheduleStatus) GetRevision() string {
+	if x != nil {
+		return x.Revision
 	}
 	return ""
 }
@@ -583,10 +591,12 @@ func (x *Tick) GetJobDeleted() bool {
 }
 
 type SetScheduleRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Schedule      *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Schedule         *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	CreateOnly       bool                   `protobuf:"varint,90,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"`                  // CONFLICT if it exists with other settings
+	ExpectedRevision string                 `protobuf:"bytes,91,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"` // CONFLICT if it has another revision, unless nothing would change
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SetScheduleRequest) Reset() {
@@ -624,6 +634,20 @@ func (x *SetScheduleRequest) GetSchedule() *Schedule {
 		return x.Schedule
 	}
 	return nil
+}
+
+func (x *SetScheduleRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *SetScheduleRequest) GetExpectedRevision() string {
+	if x != nil {
+		return x.ExpectedRevision
+	}
+	return ""
 }
 
 type SetScheduleResponse struct {
@@ -1717,7 +1741,7 @@ const file_v1_schedules_proto_rawDesc = "" +
 	"\x06paused\x18\x11 \x01(\bR\x06paused\x12\x1f\n" +
 	"\vtyped_graph\x18\x14 \x01(\fR\n" +
 	"typedGraph\x12\x1a\n" +
-	"\bworkflow\x18\x15 \x01(\tR\bworkflow\"\xb7\x04\n" +
+	"\bworkflow\x18\x15 \x01(\tR\bworkflow\"\xd3\x04\n" +
 	"\x0eScheduleStatus\x120\n" +
 	"\bschedule\x18\x01 \x01(\v2\x14.fanfold.v1.ScheduleR\bschedule\x12\x1a\n" +
 	"\bworkflow\x18\x02 \x01(\tR\bworkflow\x12\x1d\n" +
@@ -1740,7 +1764,8 @@ const file_v1_schedules_proto_rawDesc = "" +
 	"\x06missed\x18\x0e \x01(\x04R\x06missed\x12\x18\n" +
 	"\arefused\x18\x0f \x01(\x04R\arefused\x120\n" +
 	"\aholding\x18\x10 \x01(\v2\x16.fanfold.v1.HoldingJobR\aholding\x12!\n" +
-	"\fzone_release\x18\x11 \x01(\tR\vzoneRelease\"~\n" +
+	"\fzone_release\x18\x11 \x01(\tR\vzoneRelease\x12\x1a\n" +
+	"\brevision\x18Z \x01(\tR\brevision\"~\n" +
 	"\n" +
 	"HoldingJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x19\n" +
@@ -1759,9 +1784,12 @@ const file_v1_schedules_proto_rawDesc = "" +
 	"durationMs\x12\x14\n" +
 	"\x05error\x18\b \x01(\tR\x05error\x12\x1f\n" +
 	"\vjob_deleted\x18\t \x01(\bR\n" +
-	"jobDeleted\"F\n" +
+	"jobDeleted\"\x94\x01\n" +
 	"\x12SetScheduleRequest\x120\n" +
-	"\bschedule\x18\x01 \x01(\v2\x14.fanfold.v1.ScheduleR\bschedule\"G\n" +
+	"\bschedule\x18\x01 \x01(\v2\x14.fanfold.v1.ScheduleR\bschedule\x12\x1f\n" +
+	"\vcreate_only\x18Z \x01(\bR\n" +
+	"createOnly\x12+\n" +
+	"\x11expected_revision\x18[ \x01(\tR\x10expectedRevision\"G\n" +
 	"\x13SetScheduleResponse\x12\x1a\n" +
 	"\bexisting\x18\x01 \x01(\bR\bexisting\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\"I\n" +

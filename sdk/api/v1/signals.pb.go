@@ -42,7 +42,9 @@ type SendSignalRequest struct {
 	Request bool `protobuf:"varint,11,opt,name=request,proto3" json:"request,omitempty"`
 	// Set by durable functions: a checksum of the message. A repetition of key with another sum is
 	// rejected. Ignored before cluster version 8.
-	Sum           uint64 `protobuf:"varint,12,opt,name=sum,proto3" json:"sum,omitempty"`
+	Sum uint64 `protobuf:"varint,12,opt,name=sum,proto3" json:"sum,omitempty"`
+	// With id: a StepStatus.wait. CONFLICT unless that wait gets the signal, instead of buffering it.
+	Wait          uint64 `protobuf:"varint,90,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -157,6 +159,13 @@ func (x *SendSignalRequest) GetRequest() bool {
 func (x *SendSignalRequest) GetSum() uint64 {
 	if x != nil {
 		return x.Sum
+	}
+	return 0
+}
+
+func (x *SendSignalRequest) GetWait() uint64 {
+	if x != nil {
+		return x.Wait
 	}
 	return 0
 }
@@ -512,7 +521,7 @@ var File_v1_signals_proto protoreflect.FileDescriptor
 const file_v1_signals_proto_rawDesc = "" +
 	"\n" +
 	"\x10v1/signals.proto\x12\n" +
-	"fanfold.v1\"\xa0\x02\n" +
+	"fanfold.v1\"\xb4\x02\n" +
 	"\x11SendSignalRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x0e\n" +
@@ -526,7 +535,8 @@ const file_v1_signals_proto_rawDesc = "" +
 	"\x02by\x18\n" +
 	" \x01(\tR\x02by\x12\x18\n" +
 	"\arequest\x18\v \x01(\bR\arequest\x12\x10\n" +
-	"\x03sum\x18\f \x01(\x04R\x03sum\"p\n" +
+	"\x03sum\x18\f \x01(\x04R\x03sum\x12\x12\n" +
+	"\x04wait\x18Z \x01(\x04R\x04wait\"p\n" +
 	"\x12SendSignalResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1a\n" +

@@ -321,9 +321,11 @@ type SetWebhookRequest struct {
 	Secrets []string `protobuf:"bytes,4,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	// Make the given secret the primary one and keep the old primary as the second. For an endpoint,
 	// a secret is generated if none is given.
-	Rotate        bool `protobuf:"varint,5,opt,name=rotate,proto3" json:"rotate,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Rotate           bool   `protobuf:"varint,5,opt,name=rotate,proto3" json:"rotate,omitempty"`
+	CreateOnly       bool   `protobuf:"varint,90,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"`                  // CONFLICT if it exists with other settings
+	ExpectedRevision string `protobuf:"bytes,91,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"` // CONFLICT if it has another revision, unless nothing would change
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SetWebhookRequest) Reset() {
@@ -389,6 +391,20 @@ func (x *SetWebhookRequest) GetRotate() bool {
 		return x.Rotate
 	}
 	return false
+}
+
+func (x *SetWebhookRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *SetWebhookRequest) GetExpectedRevision() string {
+	if x != nil {
+		return x.ExpectedRevision
+	}
+	return ""
 }
 
 type SetWebhookResponse struct {
@@ -559,6 +575,7 @@ type ListWebhooksRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Consistency   Consistency            `protobuf:"varint,2,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
+	Source        string                 `protobuf:"bytes,90,opt,name=source,proto3" json:"source,omitempty"` // list only this source, with the graph and options that lists omit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -605,6 +622,13 @@ func (x *ListWebhooksRequest) GetConsistency() Consistency {
 		return x.Consistency
 	}
 	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *ListWebhooksRequest) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
 }
 
 type ListWebhooksResponse struct {
@@ -679,6 +703,7 @@ type WebhookSourceStatus struct {
 	Duplicates    uint64                 `protobuf:"varint,8,opt,name=duplicates,proto3" json:"duplicates,omitempty"`       // messages that had already been received
 	LastMs        int64                  `protobuf:"varint,9,opt,name=last_ms,json=lastMs,proto3" json:"last_ms,omitempty"` // when a message last became a job
 	CreatedMs     int64                  `protobuf:"varint,10,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	Revision      string                 `protobuf:"bytes,90,opt,name=revision,proto3" json:"revision,omitempty"` // a digest of the settings, for expected_revision
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -783,6 +808,13 @@ func (x *WebhookSourceStatus) GetCreatedMs() int64 {
 	return 0
 }
 
+func (x *WebhookSourceStatus) GetRevision() string {
+	if x != nil {
+		return x.Revision
+	}
+	return ""
+}
+
 type WebhookEndpointStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -800,6 +832,7 @@ type WebhookEndpointStatus struct {
 	LastMs        int64                  `protobuf:"varint,13,opt,name=last_ms,json=lastMs,proto3" json:"last_ms,omitempty"`
 	NotBeforeMs   int64                  `protobuf:"varint,14,opt,name=not_before_ms,json=notBeforeMs,proto3" json:"not_before_ms,omitempty"` // the receiver asked for no deliveries before this time
 	CreatedMs     int64                  `protobuf:"varint,15,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	Revision      string                 `protobuf:"bytes,90,opt,name=revision,proto3" json:"revision,omitempty"` // a digest of the settings, for expected_revision
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -937,6 +970,13 @@ func (x *WebhookEndpointStatus) GetCreatedMs() int64 {
 		return x.CreatedMs
 	}
 	return 0
+}
+
+func (x *WebhookEndpointStatus) GetRevision() string {
+	if x != nil {
+		return x.Revision
+	}
+	return ""
 }
 
 type ListDeliveriesRequest struct {
@@ -1476,13 +1516,16 @@ const file_v1_webhooks_proto_rawDesc = "" +
 	"\tworkflows\x18\x03 \x03(\tR\tworkflows\x12\x1a\n" +
 	"\bparallel\x18\x04 \x01(\rR\bparallel\x12\x1d\n" +
 	"\n" +
-	"timeout_ms\x18\x05 \x01(\x03R\ttimeoutMs\"\xde\x01\n" +
+	"timeout_ms\x18\x05 \x01(\x03R\ttimeoutMs\"\xac\x02\n" +
 	"\x11SetWebhookRequest\x12+\n" +
 	"\x04name\x18\x01 \x01(\v2\x17.fanfold.v1.WebhookNameR\x04name\x121\n" +
 	"\x06source\x18\x02 \x01(\v2\x19.fanfold.v1.WebhookSourceR\x06source\x127\n" +
 	"\bendpoint\x18\x03 \x01(\v2\x1b.fanfold.v1.WebhookEndpointR\bendpoint\x12\x18\n" +
 	"\asecrets\x18\x04 \x03(\tR\asecrets\x12\x16\n" +
-	"\x06rotate\x18\x05 \x01(\bR\x06rotate\"\\\n" +
+	"\x06rotate\x18\x05 \x01(\bR\x06rotate\x12\x1f\n" +
+	"\vcreate_only\x18Z \x01(\bR\n" +
+	"createOnly\x12+\n" +
+	"\x11expected_revision\x18[ \x01(\tR\x10expectedRevision\"\\\n" +
 	"\x12SetWebhookResponse\x12\x18\n" +
 	"\acreated\x18\x01 \x01(\bR\acreated\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12\x14\n" +
@@ -1492,14 +1535,15 @@ const file_v1_webhooks_proto_rawDesc = "" +
 	"\x06change\x18\x02 \x01(\tR\x06change\"I\n" +
 	"\x15ChangeWebhookResponse\x12\x1a\n" +
 	"\bdelivery\x18\x01 \x01(\tR\bdelivery\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"n\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\x86\x01\n" +
 	"\x13ListWebhooksRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
-	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"\xa8\x01\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12\x16\n" +
+	"\x06source\x18Z \x01(\tR\x06source\"\xa8\x01\n" +
 	"\x14ListWebhooksResponse\x129\n" +
 	"\asources\x18\x01 \x03(\v2\x1f.fanfold.v1.WebhookSourceStatusR\asources\x12?\n" +
 	"\tendpoints\x18\x02 \x03(\v2!.fanfold.v1.WebhookEndpointStatusR\tendpoints\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"\xbc\x02\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"\xd8\x02\n" +
 	"\x13WebhookSourceStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x121\n" +
@@ -1514,7 +1558,8 @@ const file_v1_webhooks_proto_rawDesc = "" +
 	"\alast_ms\x18\t \x01(\x03R\x06lastMs\x12\x1d\n" +
 	"\n" +
 	"created_ms\x18\n" +
-	" \x01(\x03R\tcreatedMs\"\xd6\x03\n" +
+	" \x01(\x03R\tcreatedMs\x12\x1a\n" +
+	"\brevision\x18Z \x01(\tR\brevision\"\xf2\x03\n" +
 	"\x15WebhookEndpointStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x127\n" +
@@ -1534,7 +1579,8 @@ const file_v1_webhooks_proto_rawDesc = "" +
 	"\alast_ms\x18\r \x01(\x03R\x06lastMs\x12\"\n" +
 	"\rnot_before_ms\x18\x0e \x01(\x03R\vnotBeforeMs\x12\x1d\n" +
 	"\n" +
-	"created_ms\x18\x0f \x01(\x03R\tcreatedMs\"\xee\x01\n" +
+	"created_ms\x18\x0f \x01(\x03R\tcreatedMs\x12\x1a\n" +
+	"\brevision\x18Z \x01(\tR\brevision\"\xee\x01\n" +
 	"\x15ListDeliveriesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
 	"\bendpoint\x18\x02 \x01(\tR\bendpoint\x12\x14\n" +

@@ -57,7 +57,7 @@ func stepStatus(s *fsm.StepView) *apiv1.StepStatus {
 		Total: s.Total, Succeeded: s.Succeeded, Dead: s.Dead, Discarded: s.Discarded, Started: s.Started,
 		Retrying: s.Retrying, Pending: s.Pending,
 		Worker: s.Worker, DueMs: s.DueMS, Error: taskError(s.Error), After: s.After,
-		MaxParallel: s.MaxParallel, Tolerate: s.Tolerate, Function: s.Function,
+		MaxParallel: s.MaxParallel, Tolerate: s.Tolerate, Function: s.Function, Wait: s.Wait,
 	}
 	if s.Session != 0 {
 		out.Session, out.Fence = s.Session, fenceTo(s.Fence)

@@ -62,7 +62,8 @@ func Usage(t fsm.JobUsage) *apiv1.JobTally { return &apiv1.JobTally{Jobs: t.Jobs
 // Queue converts the settings and counts of a queue.
 func Queue(q *fsm.QueueView) *apiv1.Queue {
 	return &apiv1.Queue{Name: q.Name, Namespace: q.Namespace, Pending: q.Pending, Started: q.Started, Slots: q.Slots, Free: q.Free,
-		Paused: q.Paused, Draining: q.Jobs.Draining, Settings: queueSettings(q), Jobs: queueJobs(&q.Jobs)}
+		Paused: q.Paused, Draining: q.Jobs.Draining, Settings: queueSettings(q), Jobs: queueJobs(&q.Jobs),
+		Revision: q.Revision}
 }
 
 const (
@@ -113,7 +114,7 @@ func Namespace(n *fsm.NamespaceView) *apiv1.Namespace {
 		Name: n.Name, UnfinishedJobs: n.Used.Jobs, EndedJobs: n.Ended, Bytes: n.Used.Bytes, WaitingTasks: n.Waiting,
 		RunningTasks: n.Running,
 		Workers:      n.Workers, Schedules: n.Schedules, Webhooks: n.Webhooks, Batches: n.Batches, Deleting: n.Deleting,
-		DeletedJobs: n.Removed, ReplyBytes: n.Replies,
+		DeletedJobs: n.Removed, ReplyBytes: n.Replies, Revision: n.Quota.Revision(),
 	}
 	if q := n.Quota; n.Bounded {
 		out.Quota = &apiv1.Quota{Jobs: &q.Jobs, Bytes: &q.Bytes, Slots: &q.Slots}

@@ -21,19 +21,13 @@ func ScheduleStatus(v *fsm.ScheduleView, whole bool) *apiv1.ScheduleStatus {
 			Overlap: strings.TrimPrefix(c.GetOverlap().String(), "OVERLAP_"), StartMs: c.GetStartMs(), EndMs: c.GetEndMs(),
 			JitterMs: c.GetJitterMs(), LateMs: c.GetLateMs(), Paused: c.GetPaused(),
 		},
-		Workflow: v.Workflow, CreatedMs: v.CreatedMS, UpdatedMs: v.UpdatedMS, Note: v.Note,
+		Workflow: v.Workflow, CreatedMs: v.CreatedMS, UpdatedMs: v.UpdatedMS, Note: v.Note, Revision: v.Revision,
 		NextTickMs: v.NextTickMS, NextDueMs: v.NextDueMS, LastTickMs: v.LastTickMS, WaitingTickMs: v.WaitingTickMS,
 		Running: v.Running, Fired: v.Fired, Skipped: v.Skipped, Missed: v.Missed, Refused: v.Refused, ZoneRelease: v.ZoneRelease,
 	}
 	if whole {
 		out.Schedule.Graph, out.Schedule.Input = c.GetGraph(), &apiv1.Value{Inline: c.GetInput().GetInline()}
-		if len(c.GetOptions()) > 0 {
-			out.Schedule.Options = new(apiv1.JobOptions) // both messages use the same field numbers
-			err := proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(c.GetOptions(), out.Schedule.Options)
-			if err != nil || proto.Size(out.Schedule.Options) == 0 {
-				out.Schedule.Options = nil
-			}
-		}
+		out.Schedule.Options = StoredOptions(c.GetOptions())
 	}
 	if c.GetByName() {
 		out.Schedule.Graph, out.Schedule.Workflow = nil, v.Workflow
@@ -78,7 +72,7 @@ func ParseWebhookName(n *apiv1.WebhookName) (*fsmpb.WebhookName, error) {
 func WebhookSource(p *fsm.SourceView) *apiv1.WebhookSourceStatus {
 	return &apiv1.WebhookSourceStatus{
 		Name: p.Name, Namespace: p.Namespace, Workflow: p.Workflow, Secrets: uint32(len(p.Secrets)), Paused: p.Paused,
-		Received: p.Received, Duplicates: p.Duplicates, LastMs: p.LastMS, CreatedMs: p.CreatedMS,
+		Received: p.Received, Duplicates: p.Duplicates, LastMs: p.LastMS, CreatedMs: p.CreatedMS, Revision: p.Revision,
 		Source: &apiv1.WebhookSource{
 			Scheme: p.Scheme, ToleranceMs: p.ToleranceMS, MaxBytes: p.MaxBytes, Events: p.Events, RetainMs: p.RetainMS,
 			Signal: p.Signal, About: p.About,
@@ -90,7 +84,7 @@ func WebhookSource(p *fsm.SourceView) *apiv1.WebhookSourceStatus {
 func WebhookEndpoint(p *fsm.EndpointView) *apiv1.WebhookEndpointStatus {
 	return &apiv1.WebhookEndpointStatus{
 		Name: p.Name, Namespace: p.Namespace, Secrets: uint32(len(p.Secrets)), Paused: p.Paused, Disabled: p.Disabled,
-		Pending: p.Pending, Delivered: p.Delivered, Failed: p.Failed, Dropped: p.Dropped,
+		Pending: p.Pending, Delivered: p.Delivered, Failed: p.Failed, Dropped: p.Dropped, Revision: p.Revision,
 		LastStatus: p.LastStatus, LastError: p.LastError, LastMs: p.LastMS, NotBeforeMs: p.NotBeforeMS, CreatedMs: p.CreatedMS,
 		Endpoint: &apiv1.WebhookEndpoint{
 			Url: p.URL, Events: p.Events, Workflows: p.Workflows, Parallel: p.Parallel, TimeoutMs: p.TimeoutMS,
@@ -117,4 +111,14 @@ func Delivery(v *fsm.View, endpoint string, d *fsm.DeliveryView) *apiv1.Delivery
 		out.Job = d.Job.String()
 	}
 	return out
+}
+
+// StoredOptions returns the job options of a schedule or a webhook source, or nil if it has none.
+func StoredOptions(encoded []byte) *apiv1.JobOptions {
+	options := new(apiv1.JobOptions) // both messages use the same field numbers
+	err := proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(encoded, options)
+	if err != nil || proto.Size(options) == 0 {
+		return nil
+	}
+	return options
 }
