@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,49 +15,58 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// ParseBudget parses jobs=N,bytes=SIZE, or none.
-func ParseBudget(text string) (*apiv1.Budget, error) {
-	b := new(apiv1.Budget)
+// MergeBudget applies jobs=N,bytes=SIZE to a quota, which may be nil. none removes both limits.
+func MergeBudget(old *apiv1.Budget, text string) (*apiv1.Budget, error) {
 	if text == "none" {
-		return b, nil
+		return new(apiv1.Budget), nil
 	}
-	err := ParseLimits("the budget", text, func(key, value string) (limit uint64, err error) {
-		switch key {
-		case "jobs":
-			limit, err = ParseCount(value)
-			b.Jobs = limit
-		case "bytes":
-			limit, err = output.ParseBytes(value)
-			b.Bytes = limit
-		default:
-			return 0, exit.Usagef("unknown budget key %q: use jobs or bytes", key)
-		}
-		return limit, err
+	if strings.Trim(text, ",") == "" {
+		return nil, exit.Usagef("invalid budget: expected jobs=N, bytes=SIZE, both separated by a comma, or none")
+	}
+	b := &apiv1.Budget{Jobs: old.GetJobs(), Bytes: old.GetBytes()}
+	return b, MergeLimits("the budget", text, []Limit{
+		{Key: "jobs", Value: &b.Jobs, Parse: ParseCount, Unset: "none"},
+		{Key: "bytes", Value: &b.Bytes, Parse: output.ParseBytes, Unset: "none"},
 	})
-	if err == nil && b.GetJobs() == 0 && b.GetBytes() == 0 {
-		err = exit.Usagef("invalid budget: expected jobs=N, bytes=SIZE, both separated by a comma, or none")
-	}
-	return b, err
 }
 
-// ParseLimits calls f for each pair in a comma-separated list of key=value pairs. f returns the
-// parsed limit, which must be positive. what names the list in errors.
-func ParseLimits(what, list string, f func(key, value string) (limit uint64, err error)) error {
+// Limit is one key of a list of limits.
+type Limit struct {
+	Key   string
+	Value *uint64
+	Parse func(string) (uint64, error)
+	Unset string // the word for 0
+}
+
+// MergeLimits sets the limits that a comma-separated list of key=value pairs names, and leaves the
+// others. what names the list in errors.
+func MergeLimits(what, list string, limits []Limit) error {
 	for _, pair := range strings.FieldsFunc(list, func(c rune) bool { return c == ',' }) {
-		key, value, ok := strings.Cut(pair, "=")
+		key, text, ok := strings.Cut(pair, "=")
 		if !ok {
 			return exit.Usagef("%s: %q is not NAME=VALUE", what, pair)
 		}
-		limit, err := f(key, value)
-		if err == nil && limit == 0 {
-			err = errors.New("the limit must be positive; omit it for no limit")
+		at := slices.IndexFunc(limits, func(l Limit) bool { return l.Key == key })
+		if at < 0 {
+			var keys []string
+			for _, l := range limits {
+				keys = append(keys, l.Key)
+			}
+			return exit.Usagef("%s: unknown key %q: use %s", what, key, strings.Join(keys, ", "))
+		}
+		limit := limits[at]
+		if text == limit.Unset {
+			*limit.Value = 0
+			continue
+		}
+		n, err := limit.Parse(text)
+		if err == nil && n == 0 {
+			err = fmt.Errorf("the limit must be positive; %s=%s removes it", key, limit.Unset)
 		}
 		if err != nil {
-			if code, _ := exit.Of(err); code == exit.Usage {
-				return err
-			}
 			return exit.Usagef("%s: %s: %v", what, pair, err)
 		}
+		*limit.Value = n
 	}
 	return nil
 }

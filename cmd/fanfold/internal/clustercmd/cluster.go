@@ -139,17 +139,23 @@ func clusterBudgetCmd(a *cli.App) *cobra.Command {
 		Args: cli.Args(cobra.MaximumNArgs(1)),
 		Long: `Without an argument, shows the quota (budget) and its usage: the number of unfinished jobs, and
 the size of the inputs and results of all jobs, including finished ones. Submissions over the
-quota are rejected with OVER_BUDGET.`,
+quota are rejected with OVER_BUDGET. A limit that you omit is unchanged; jobs=none or bytes=none
+removes one.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {
 				return err
 			}
 			if len(args) == 1 {
-				budget, err := cli.ParseBudget(args[0])
+				if _, err := cli.MergeBudget(nil, args[0]); err != nil { // a mistake needs no node
+					return err
+				}
+				old, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetBudget,
+					&apiv1.GetBudgetRequest{})
 				if err != nil {
 					return err
 				}
+				budget, _ := cli.MergeBudget(old.GetBudget(), args[0])
 				_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetBudget,
 					&apiv1.SetBudgetRequest{Budget: budget})
 				return a.Done(err, "cluster quota set to %s", cli.BudgetText(budget))

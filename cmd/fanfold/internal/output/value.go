@@ -2,10 +2,9 @@ package output
 
 import (
 	"fmt"
-	"math"
-	"strconv"
-	"strings"
 	"time"
+
+	"github.com/fanfold/fanfold/cluster/units"
 )
 
 // Age formats the time since ms, in Unix milliseconds, or returns "-" for 0.
@@ -68,33 +67,7 @@ func Bytes(n int64) string {
 
 // ParseBytes parses a number of bytes, or a size with a decimal or binary unit, such as 100MB or
 // 1GiB.
-func ParseBytes(text string) (uint64, error) {
-	given, scale := text, 1.0
-	for i, prefix := range []string{"k", "M", "G", "T"} {
-		if number, ok := strings.CutSuffix(text, prefix+"B"); ok {
-			text, scale = strings.TrimSpace(number), math.Pow10(3*(i+1))
-		}
-		if number, ok := strings.CutSuffix(strings.TrimSuffix(text, "B"), strings.ToUpper(prefix)+"i"); ok {
-			text, scale = strings.TrimSpace(number), math.Pow(1024, float64(i+1))
-		}
-	}
-	wrong := fmt.Errorf("invalid size %q: expected a number of bytes, or a size such as 100kB, 100MB or 2GB", given)
-	if strings.HasSuffix(text, "KB") { // which some tools take for 1,000 bytes, and others for 1,024
-		return 0, fmt.Errorf("%w (write kB or KiB, not KB)", wrong)
-	}
-	if scale == 1 {
-		n, err := strconv.ParseUint(strings.TrimSpace(strings.TrimSuffix(text, "B")), 10, 64)
-		if err != nil {
-			return 0, wrong
-		}
-		return n, nil
-	}
-	n, err := strconv.ParseFloat(text, 64)
-	if err != nil || !(n >= 0 && n*scale <= 1e18) { // also rejects NaN
-		return 0, wrong
-	}
-	return uint64(n * scale), nil
-}
+func ParseBytes(text string) (uint64, error) { return units.ParseBytes(text) }
 
 // Dash returns s, or "-" if it is empty.
 func Dash(s string) string {

@@ -1,6 +1,7 @@
 package queuecmd
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -127,8 +128,13 @@ func limitSetCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetLimit,
-				&apiv1.SetLimitRequest{Limit: limit})
+			request := &apiv1.SetLimitRequest{Limit: limit}
+			if f.rate != "" && !cmd.Flags().Changed("burst") {
+				if err := keepBurst(cmd.Context(), client, request); err != nil {
+					return err
+				}
+			}
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetLimit, request)
 			if err == nil {
 				noteUnmatched(cmd.Context(), a, client, &apiv1.LimitStatus{Limit: limit})
 			}
@@ -159,6 +165,21 @@ func limitSetCmd(a *cli.App) *cobra.Command {
 	return cmd
 }
 
+// keepBurst gives a rate the burst of the one that it replaces.
+func keepBurst(ctx context.Context, client *apiclient.Client, q *apiv1.SetLimitRequest) error {
+	to := q.GetLimit()
+	known, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListLimits,
+		&apiv1.ListLimitsRequest{Namespace: to.GetNamespace()})
+	for _, status := range known.GetLimits() {
+		l := status.GetLimit()
+		if l.Kind == to.Kind && l.Scope == to.Scope && l.Name == to.Name && l.PerPartition == to.PerPartition {
+			to.Burst = l.Burst
+			q.ExpectedRevision = status.GetRevision()
+		}
+	}
+	return err
+}
+
 func (f *limitFlags) limit(args []string) (*apiv1.Limit, error) {
 	l, err := f.identity(args)
 	if err != nil {
@@ -174,6 +195,8 @@ func (f *limitFlags) limit(args []string) (*apiv1.Limit, error) {
 		return nil, exit.Usagef("exactly one of --rate, --window, --concurrency and --pause is required")
 	}
 	switch {
+	case f.rate == "" && f.burst != 1:
+		return nil, exit.Usagef("--burst applies only to --rate")
 	case f.rate != "":
 		l.Kind, l.Burst = "RATE", f.burst
 		l.N, l.PeriodMs, err = cli.ParseRate("--rate", f.rate)

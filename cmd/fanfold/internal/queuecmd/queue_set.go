@@ -1,6 +1,7 @@
 package queuecmd
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
@@ -23,29 +24,35 @@ func queueSetCmd(a *cli.App) *cobra.Command {
 	cmd := onQueue(a, "set", "Create a queue or change its settings",
 		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
 			settings := new(apiv1.QueueSettings)
-			for _, set := range []func() error{
-				func() error { return setAgeing(settings, ageing) },
-				func() error { return setLatencyTarget(settings, latency) },
-				func() error { return setOrder(settings, order) },
-				func() error { return setWeights(settings, weights) },
-				func() error { return setRetention(settings, keeps) },
-				func() (err error) {
-					if cmd.Flags().Changed("budget") {
-						settings.Budget, err = cli.ParseBudget(budget)
-					}
+			hasBudget := cmd.Flags().Changed("budget")
+			mergeInto := func(old *apiv1.QueueSettings) (err error) {
+				if hasBudget {
+					settings.Budget, err = cli.MergeBudget(old.GetBudget(), budget)
+				}
+				return cmp.Or(err, mergeRetention(settings, old, keeps))
+			}
+			err := cmp.Or(setAgeing(settings, ageing), setLatencyTarget(settings, latency), setOrder(settings, order),
+				setWeights(settings, weights), mergeInto(nil))
+			if err != nil {
+				return err
+			}
+			request := &apiv1.SetQueueRequest{Name: name, Settings: settings}
+			if hasBudget || len(keeps) > 0 { // the API replaces these as a whole
+				old, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetQueue,
+					&apiv1.GetQueueRequest{Name: name})
+				if code, _ := exit.Of(err); err != nil && code != exit.NotFound {
 					return err
-				},
-			} {
-				if err := set(); err != nil {
+				}
+				request.ExpectedRevision = old.GetQueue().GetRevision()
+				if err := mergeInto(old.GetQueue().GetSettings()); err != nil {
 					return err
 				}
 			}
 			if dryRun {
 				return previewRetention(cmd.Context(), a, client, name, settings)
 			}
-			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetQueue,
-				&apiv1.SetQueueRequest{Name: name, Settings: settings})
-			return a.Done(err, "queue %s updated", name.GetQueue())
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetQueue, request)
+			return a.Done(err, "queue %s updated%s", name.GetQueue(), policiesText(settings))
 		})
 	cmd.Example = cli.Examples(
 		"fanfold queue set mail --keep success:age=1d --budget jobs=1000000",
@@ -54,10 +61,12 @@ func queueSetCmd(a *cli.App) *cobra.Command {
 	cmd.Long = `Changes a queue's settings, and creates the queue if necessary. Settings that you omit are
 unchanged.
 
---keep replaces the retention policy for finished jobs in one state, as in --keep
-failure:age=720h,count=100000,bytes=1GB. An omitted count or size is unlimited, and an omitted
-age uses the default. --budget sets a quota on unfinished jobs, as in --budget
-jobs=1000000,bytes=10GB; none removes it. Sizes are in bytes, or end in kB, MB, GB or TB.`
+--keep changes the retention policy for finished jobs in one state, as in --keep
+failure:age=720h,count=100000,bytes=1GB. --budget changes the quota on unfinished jobs, as in
+--budget jobs=1000000,bytes=10GB. A limit that you omit is unchanged, and the command prints the
+resulting policy. age=default, count=none, jobs=none and bytes=none remove one limit, and
+--keep STATE:none and --budget none remove all. Sizes are in bytes, or
+end in kB, MB, GB or TB.`
 	cmd.Flags().StringVar(&ageing, "ageing", "",
 		`waiting time that raises a task's priority by one level, such as 30s, or "off" (default 1m)`)
 	cmd.Flags().StringArrayVar(&weights, "weight", nil,
@@ -131,41 +140,57 @@ func setWeights(to *apiv1.QueueSettings, texts []string) error {
 	return nil
 }
 
-func setRetention(to *apiv1.QueueSettings, texts []string) error {
+// mergeRetention sets the policies that texts name, starting from those of old, which may be nil.
+func mergeRetention(to, old *apiv1.QueueSettings, texts []string) error {
+	merged := map[string]*apiv1.Retention{}
+	stored := map[string]*apiv1.Retention{
+		"success": old.GetSuccess(), "failure": old.GetFailure(), "canceled": old.GetCanceled(),
+	}
 	for _, text := range texts {
 		state, list, _ := strings.Cut(text, ":")
-		keep := new(apiv1.Retention)
-		switch strings.ToLower(state) {
-		case "success":
-			to.Success = keep
-		case "failure":
-			to.Failure = keep
-		case "canceled":
-			to.Canceled = keep
-		default:
+		state = strings.ToLower(state)
+		if _, ok := stored[state]; !ok {
 			return exit.Usagef("invalid --keep %q: it must start with success:, failure: or canceled:", text)
 		}
-		err := cli.ParseLimits("--keep", list, func(key, value string) (limit uint64, err error) {
-			switch key {
-			case "age":
-				var d time.Duration
-				d, err = userinput.ParseDuration(value)
-				keep.AgeMs = userinput.Millis(d)
-				limit = uint64(max(keep.AgeMs, 0))
-			case "count":
-				limit, err = cli.ParseCount(value)
-				keep.Count = limit
-			case "bytes":
-				limit, err = output.ParseBytes(value)
-				keep.Bytes = limit
-			default:
-				return 0, exit.Usagef("unknown --keep key %q: use age, count or bytes", key)
-			}
-			return limit, err
+		if list == "" || list == "none" {
+			merged[state] = new(apiv1.Retention)
+			continue
+		}
+		was := cmp.Or(merged[state], stored[state])
+		keep := &apiv1.Retention{Count: was.GetCount(), Bytes: was.GetBytes()}
+		age := uint64(was.GetAgeMs())
+		err := cli.MergeLimits("--keep", list, []cli.Limit{
+			{Key: "age", Value: &age, Parse: parseAge, Unset: "default"},
+			{Key: "count", Value: &keep.Count, Parse: cli.ParseCount, Unset: "none"},
+			{Key: "bytes", Value: &keep.Bytes, Parse: output.ParseBytes, Unset: "none"},
 		})
 		if err != nil {
 			return err
 		}
+		keep.AgeMs = int64(age)
+		merged[state] = keep
 	}
+	to.Success = merged["success"]
+	to.Failure = merged["failure"]
+	to.Canceled = merged["canceled"]
 	return nil
+}
+
+func parseAge(text string) (ms uint64, err error) {
+	d, err := userinput.ParseDuration(text)
+	return uint64(max(userinput.Millis(d), 0)), err
+}
+
+// policiesText describes the merged policies. A limit from an earlier command may go on deleting jobs.
+func policiesText(s *apiv1.QueueSettings) (text string) {
+	states := []string{"success", "failure", "canceled"}
+	for i, keep := range []*apiv1.Retention{s.Success, s.Failure, s.Canceled} {
+		if keep != nil {
+			text += "; keep " + states[i] + ": " + cli.RetentionText(keep)
+		}
+	}
+	if s.Budget != nil {
+		text += "; budget: " + cli.BudgetText(s.Budget)
+	}
+	return text
 }

@@ -47,10 +47,11 @@ stays paused.`,
 			if err != nil {
 				return err
 			}
-			m, err := storedSchedule(cmd.Context(), client, namespace, args[0])
+			stored, err := storedSchedule(cmd.Context(), client, namespace, args[0])
 			if err != nil {
 				return err
 			}
+			m := stored.GetSchedule()
 			existing := m != nil
 			if !existing {
 				m = &apiv1.Schedule{
@@ -99,7 +100,7 @@ stays paused.`,
 				m.RetainMs = userinput.Millis(retain)
 			}
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetSchedule,
-				&apiv1.SetScheduleRequest{Schedule: m})
+				&apiv1.SetScheduleRequest{Schedule: m, ExpectedRevision: stored.GetRevision()})
 			if err != nil {
 				return withCronHint(err, times.cron)
 			}
@@ -156,13 +157,15 @@ func setGraph(a *cli.App, m *apiv1.Schedule, task, queue string, args []string, 
 }
 
 // storedSchedule returns the named schedule, or nil if it does not exist.
-func storedSchedule(ctx context.Context, client *apiclient.Client, namespace, name string) (*apiv1.Schedule, error) {
+func storedSchedule(
+	ctx context.Context, client *apiclient.Client, namespace, name string,
+) (*apiv1.ScheduleStatus, error) {
 	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetSchedule,
 		&apiv1.GetScheduleRequest{Namespace: namespace, Name: name})
 	if code, _ := exit.Of(err); code == exit.NotFound {
 		return nil, nil
 	}
-	return answer.GetSchedule().GetSchedule(), err
+	return answer.GetSchedule(), err
 }
 
 // noteNextRuns prints the next run times of a schedule on standard error, in its time zone. It

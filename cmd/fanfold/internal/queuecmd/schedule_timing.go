@@ -137,7 +137,7 @@ func storedZone(ctx context.Context, client *apiclient.Client, namespace, name s
 	if m == nil || err != nil {
 		return time.UTC, err
 	}
-	return zoneOf(m)
+	return zoneOf(m.GetSchedule())
 }
 
 // inZone formats a time in zone, with the zone's name.

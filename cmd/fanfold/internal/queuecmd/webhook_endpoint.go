@@ -1,7 +1,9 @@
 package queuecmd
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -43,15 +45,15 @@ func webhookEndpointSetCmd(a *cli.App) *cobra.Command {
 signed according to Standard Webhooks, and retried for up to three days until the receiver
 returns 2xx.
 
+When you update an endpoint, settings that you omit are unchanged. --event all and --workflow '*'
+remove those filters.
+
 A new endpoint gets a generated secret, which is printed once; use --secret to supply your own.
 With --rotate, a new secret becomes the primary one, and deliveries are also signed with the
 previous secret.`,
 		Example: cli.Examples("fanfold webhook endpoint set alerts --url https://example.com/hooks --event job.failure"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := cli.Required(cmd, "url"); err != nil {
-				return err
-			}
 			keys, err := readSecrets(a, secrets)
 			if err != nil {
 				return err
@@ -60,22 +62,31 @@ previous secret.`,
 			if err != nil {
 				return err
 			}
-			made := ""
-			if len(keys) == 0 {
-				known, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWebhooks,
-					&apiv1.ListWebhooksRequest{Namespace: namespace})
-				if err != nil {
+			known, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWebhooks,
+				&apiv1.ListWebhooksRequest{Namespace: namespace})
+			if err != nil {
+				return err
+			}
+			old := endpointIn(known, args[0])
+			if old == nil {
+				if err := cli.Required(cmd, "url"); err != nil {
 					return err
 				}
-				// Generate the secret here: one from the server would be lost with a lost response.
-				if rotate || !hasEndpoint(known, args[0]) {
-					_, made = webhook.NewSecret()
-					keys = []string{made}
-				}
+			}
+			// Generate the secret here: one from the server would be lost with a lost response.
+			made := ""
+			if len(keys) == 0 && (rotate || old == nil) {
+				_, made = webhook.NewSecret()
+				keys = []string{made}
 			}
 			endpoint.TimeoutMs = userinput.Millis(timeout)
-			if _, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetWebhook, &apiv1.SetWebhookRequest{
-				Name: endpointName(namespace, args[0]), Endpoint: &endpoint, Secrets: keys, Rotate: rotate}); err != nil {
+			mergeEndpoint(&endpoint, old.GetEndpoint(), cmd.Flags().Changed)
+			request := &apiv1.SetWebhookRequest{
+				Name: endpointName(namespace, args[0]), Endpoint: &endpoint, Secrets: keys, Rotate: rotate,
+				ExpectedRevision: old.GetRevision(),
+			}
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetWebhook, request)
+			if err != nil {
 				return err
 			}
 			if made == "" {
@@ -87,7 +98,7 @@ previous secret.`,
 	}
 	cli.NamespaceFlag(cmd, &namespace)
 	flags := cmd.Flags()
-	flags.StringVar(&endpoint.Url, "url", "", "URL to post events to (required)")
+	flags.StringVar(&endpoint.Url, "url", "", "URL to post events to (required for a new endpoint)")
 	flags.StringSliceVar(&endpoint.Events, "event", nil,
 		"event types: job.success, job.failure, job.canceled, task.dead (default: all)")
 	flags.StringSliceVar(&endpoint.Workflows, "workflow", nil, "only events of these workflows (default: all)")
@@ -100,13 +111,30 @@ previous secret.`,
 	return cmd
 }
 
-func hasEndpoint(known *apiv1.ListWebhooksResponse, name string) bool {
+func endpointIn(known *apiv1.ListWebhooksResponse, name string) *apiv1.WebhookEndpointStatus {
 	for _, p := range known.GetEndpoints() {
 		if p.GetName() == name {
-			return true
+			return p
 		}
 	}
-	return false
+	return nil
+}
+
+// mergeEndpoint fills in the settings that no flag has given. old may be nil.
+func mergeEndpoint(to, old *apiv1.WebhookEndpoint, isGiven func(flag string) bool) {
+	to.Url = cmp.Or(to.Url, old.GetUrl())
+	to.Parallel = cmp.Or(to.Parallel, old.GetParallel())
+	to.TimeoutMs = cmp.Or(to.TimeoutMs, old.GetTimeoutMs())
+	to.Events = withoutAll(to.Events)
+	if slices.Equal(to.Workflows, []string{"*"}) { // a workflow can be named all
+		to.Workflows = nil
+	}
+	if !isGiven("event") {
+		to.Events = old.GetEvents()
+	}
+	if !isGiven("workflow") {
+		to.Workflows = old.GetWorkflows()
+	}
 }
 
 func webhookEndpointListCmd(a *cli.App) *cobra.Command {

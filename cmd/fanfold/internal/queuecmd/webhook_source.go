@@ -49,20 +49,24 @@ subject found at --about, such as an order number. If you also give a graph, the
 the job that has the subject as its unique key; if there is none, that job is started with the
 body as its input.
 
+When you update a source, settings that you omit are unchanged. A graph, --task or --signal
+replaces what the source does with a message, and --event all removes its filter.
+
 Secrets are stored in the cluster's state and never shown. Without --secret, the existing
 secrets are kept. With --rotate, the given secret becomes the primary one and the previous one
 stays valid.`,
 		Example: cli.Examples("fanfold webhook source set github --scheme github --secret @secret.txt --task ci.build"),
 		Args:    cli.Args(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if source.Signal == "" || (len(args) > 1 && task == "") {
+			if task != "" && source.Signal != "" {
+				return exit.Usagef("--task and --signal are mutually exclusive: a single task cannot receive signals")
+			}
+			if task != "" || len(args) > 1 || queue != "" {
 				graph, err := a.ReadGraph(task, queue, args[1:])
 				if err != nil {
 					return err
 				}
 				source.Graph = dag.Encode(graph)
-			} else if task != "" {
-				return exit.Usagef("--task and --signal are mutually exclusive: a single task cannot receive signals")
 			}
 			keys, err := readSecrets(a, secrets)
 			if err != nil {
@@ -76,8 +80,25 @@ stays valid.`,
 				return err
 			}
 			source.ToleranceMs, source.RetainMs = userinput.Millis(tolerance), userinput.Millis(retain)
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetWebhook, &apiv1.SetWebhookRequest{
-				Name: sourceName(namespace, args[0]), Source: &source, Secrets: keys, Rotate: rotate})
+			known, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWebhooks,
+				&apiv1.ListWebhooksRequest{Namespace: namespace, Source: args[0]})
+			if err != nil {
+				return err
+			}
+			request := &apiv1.SetWebhookRequest{
+				Name: sourceName(namespace, args[0]), Source: &source, Secrets: keys, Rotate: rotate,
+			}
+			for _, old := range known.GetSources() {
+				if old.GetName() == args[0] {
+					request.ExpectedRevision = old.GetRevision()
+					mergeSource(&source, old, cmd.Flags().Changed)
+				}
+			}
+			if source.Signal == "" && source.Graph == nil {
+				return exit.Usagef("a source needs a graph, --task or --signal")
+			}
+			source.Events = withoutAll(source.Events)
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetWebhook, request)
 			return a.Done(err, "senders post to %s on any node", webhook.Path(cmp.Or(namespace, "default"), args[0]))
 		},
 	}
@@ -100,6 +121,42 @@ stays valid.`,
 	userinput.PositiveDurationVar(flags, &retain, "retain", 0, "omit the flag for the default",
 		"retention period after the job finishes (default: depends on its final state)")
 	return cmd
+}
+
+// mergeSource fills in the settings that no flag has given. A graph, --task or --signal replaces the
+// routing as a whole.
+func mergeSource(to *apiv1.WebhookSource, status *apiv1.WebhookSourceStatus, isGiven func(flag string) bool) {
+	old := status.GetSource()
+	isListedWhole := status.GetWorkflow() == "" || old.GetGraph() != nil // a leader of 0.9 omits the graph
+	if to.Graph == nil && to.Signal == "" && isListedWhole {
+		to.Graph = old.GetGraph()
+		to.Signal = old.GetSignal()
+	}
+	if to.Signal != "" {
+		to.About = cmp.Or(to.About, old.GetAbout())
+	}
+	if to.Graph != nil {
+		to.Options = old.GetOptions()
+		to.RetainMs = cmp.Or(to.RetainMs, old.GetRetainMs())
+	}
+	if !isGiven("scheme") {
+		to.Scheme = old.GetScheme()
+	}
+	if !isGiven("event") {
+		to.Events = old.GetEvents()
+	}
+	if to.Scheme == old.GetScheme() { // the default depends on the scheme
+		to.MaxBytes = cmp.Or(to.MaxBytes, old.GetMaxBytes())
+	}
+	to.ToleranceMs = cmp.Or(to.ToleranceMs, old.GetToleranceMs())
+}
+
+// withoutAll returns no filter for the one that consists of the word that lists print for that.
+func withoutAll(filter []string) []string {
+	if len(filter) == 1 && filter[0] == "all" {
+		return nil
+	}
+	return filter
 }
 
 func webhookSourceListCmd(a *cli.App) *cobra.Command {

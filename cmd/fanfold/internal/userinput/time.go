@@ -2,53 +2,14 @@ package userinput
 
 import (
 	"fmt"
-	"math"
-	"strings"
 	"time"
+
+	"github.com/fanfold/fanfold/cluster/units"
 )
 
 // ParseDuration parses a duration in Go's syntax (1h30m, 250ms), extended with days and weeks (1d,
 // 2w, 1d12h).
-func ParseDuration(text string) (time.Duration, error) {
-	wrong := func(why string) error { return fmt.Errorf("%q is not a duration: %s", text, why) }
-	rest, sign := text, time.Duration(1)
-	if cut, ok := strings.CutPrefix(rest, "-"); ok {
-		rest, sign = cut, -1
-	} else {
-		rest = strings.TrimPrefix(rest, "+")
-	}
-	if rest == "0" {
-		return 0, nil
-	}
-	var sum time.Duration
-	for more := true; more; more = rest != "" {
-		number := len(rest) - len(strings.TrimLeft(rest, "0123456789."))
-		unit := len(rest[number:]) - len(strings.TrimLeftFunc(rest[number:],
-			func(r rune) bool { return r != '.' && (r < '0' || r > '9') }))
-		if number == 0 {
-			return 0, wrong("use a form such as 30s, 5m, 2h, 1d, 2w or 1h30m")
-		}
-		name, scale := rest[number:number+unit], time.Duration(1)
-		switch name {
-		case "":
-			return 0, wrong("the unit is missing; use " + rest + "s for seconds or " + rest + "m for minutes")
-		case "d":
-			name, scale = "h", 24
-		case "w":
-			name, scale = "h", 7*24
-		}
-		part, err := time.ParseDuration(rest[:number] + name)
-		if err != nil {
-			return 0, wrong("the units are ms, s, m, h, d and w, as in 30s, 1d or 1h30m")
-		}
-		if part > math.MaxInt64/scale || sum > math.MaxInt64-part*scale {
-			return 0, wrong("the maximum is 292 years")
-		}
-		sum += part * scale
-		rest = rest[number+unit:]
-	}
-	return sign * sum, nil
-}
+func ParseDuration(text string) (time.Duration, error) { return units.ParseDuration(text) }
 
 // Millis converts d to milliseconds. A positive duration below a millisecond becomes 1.
 func Millis(d time.Duration) int64 {
