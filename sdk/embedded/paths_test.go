@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"bytes"
+	"html"
 	"io"
 	"log/slog"
 	"math/rand/v2"
@@ -241,16 +242,25 @@ func takeAnAnswer(t *testing.T, n *Node) {
 	}
 	fromDashboard := func(job string) string {
 		browser := &http.Client{Jar: must(cookiejar.New(nil))}
-		_, page := read(browser.Get(site.URL + "/ui/admin/ui/jobs"))
-		form := url.Values{
-			"token": regexp.MustCompile(`name="token" value="(.*?)"`).FindStringSubmatch(page)[1:],
-			"do":    {"link.create"}, "name": {job}, "signal": {"decided"}, "person": {"ann"}, "answers": {"Approve=true"},
+		var href []string
+		for href == nil { // until the job waits
+			_, page := read(browser.Get(site.URL + "/ui/admin/ui/job?id=" + job))
+			href = regexp.MustCompile(`href="(form[^"]*link.create[^"]*)"`).FindStringSubmatch(page)
 		}
-		r := must(http.NewRequest("POST", site.URL+"/ui/admin/ui/do", strings.NewReader(form.Encode())))
-		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		r.Header.Set("Referer", site.URL+"/ui/admin/ui/job")
-		_, page = read(browser.Do(r))
-		return regexp.MustCompile(`http://[^<]*`).FindString(page)
+		_, page := read(browser.Get(site.URL + "/ui/admin/ui/" + html.UnescapeString(href[1])))
+		var link string
+		for range 2 { // the second confirms the link that the first has shown
+			link = regexp.MustCompile(`http://[^<]*`).FindString(page)
+			form := url.Values{"do": {"link.create"}, "person": {"ann"}, "answers": {"Approve=true"}}
+			for _, m := range regexp.MustCompile(`"hidden" name="(.*?)" value="(.*?)"`).FindAllStringSubmatch(page, -1) {
+				form.Set(m[1], html.UnescapeString(m[2]))
+			}
+			r := must(http.NewRequest("POST", site.URL+"/ui/admin/ui/do", strings.NewReader(form.Encode())))
+			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			r.Header.Set("Referer", site.URL+"/ui/admin/ui/form")
+			_, page = read(browser.Do(r))
+		}
+		return link
 	}
 	for _, create := range []func(string) string{at("/ui/admin"), at("/stripped"), fromDashboard} {
 		job := must(approve.Submit(t.Context(), n.Client(), 1))

@@ -7,6 +7,11 @@ import (
 	"crypto/subtle"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -18,162 +23,156 @@ const maxFormBytes = 1 << 20 // a task's input may have 256 KiB, and form encodi
 // actionReason is the reason recorded for changes made in the dashboard.
 const actionReason = "manually, from the dashboard"
 
-// action handles a submitted form. It returns the page to redirect to, or "" for the page that has
-// the form. The form carries a name (of a job, queue, schedule, or bulk operation) and a
-// namespace.
-type action func(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (to string, err error)
+// An action is what a button does. It has either run or edit.
+type action struct {
+	request proto.Message // its API call, whose policy says who is offered the action; nil for all
+	run     runner
+	list    string // the page to go to, if the action deletes the subject of its own
 
-// on builds an action from one API call, the same that the command line makes.
-func on[Q, R any](f func(apiv1connect.FanfoldHandler, context.Context, *Q) (*R, error), q func(ns, name string) *Q) action {
-	return func(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-		_, err := f(api, ctx, q(form.Get("namespace"), form.Get("name")))
+	edit          editor
+	title, button string // of the form; a title that ends in NAME is about the subject that its link names
+}
+
+// A runner handles a form without fields of its own, or one of a page with a preview. The form has a
+// name and a namespace. It returns the page to redirect to, or "" for the page that has the form.
+type runner func(d *dashboard, ctx context.Context, form url.Values) (to string, err error)
+
+type handler = apiv1connect.FanfoldHandler
+
+// on builds an action from one API call, the same that the command line makes. subject is the path of
+// the request's field for the form's name. The namespace goes beside that.
+func on[Q proto.Message, R any](f func(handler, context.Context, Q) (R, error), subject string, request Q) action {
+	return action{request: request, run: func(d *dashboard, ctx context.Context, form url.Values) (string, error) {
+		q := proto.CloneOf(request)
+		m := q.ProtoReflect()
+		parent, name, isNested := strings.Cut(subject, ".")
+		if isNested {
+			m = m.Mutable(m.Descriptor().Fields().ByTextName(parent)).Message()
+		}
+		fields := m.Descriptor().Fields()
+		m.Set(fields.ByTextName(cmp.Or(name, subject)), protoreflect.ValueOfString(form.Get("name")))
+		if namespace := fields.ByName("namespace"); namespace != nil {
+			m.Set(namespace, protoreflect.ValueOfString(form.Get("namespace")))
+		}
+		_, err := f(d.api, ctx, q)
 		return "", err
+	}}
+}
+
+func (a action) then(list string) action { a.list = list; return a }
+
+func by(request proto.Message, f func(context.Context, handler, url.Values) (string, error)) action {
+	return action{request: request, run: func(d *dashboard, ctx context.Context, form url.Values) (string, error) {
+		return f(ctx, d.api, form)
+	}}
+}
+
+func edit(request proto.Message, e editor, title, button string) action {
+	return action{request: request, edit: e, title: title, button: button}
+}
+
+func onWebhook(kind, change string) action {
+	return on(handler.ChangeWebhook, "name."+kind, &apiv1.ChangeWebhookRequest{Change: change})
+}
+
+// actions maps the value of a form's "do" field to its action. A cancellation or deletion is forced,
+// because the user has by then accepted each of its consequences; see checkAccepted.
+var actions map[string]action
+
+func init() { // the bulk actions refer to the table
+	actions = map[string]action{
+		"task.run":        by(&apiv1.SubmitJobsRequest{}, runTask),
+		"workflow.run":    by(&apiv1.SubmitJobsRequest{}, runWorkflow),
+		"job.again":       {request: &apiv1.SubmitJobsRequest{}, run: (*dashboard).runAgain},
+		"job.like":        {request: &apiv1.SubmitJobsRequest{}, run: (*dashboard).startLike},
+		"workflow.delete": on(handler.DeleteWorkflow, "name", &apiv1.DeleteWorkflowRequest{}).then("workflows"),
+
+		"job.cancel":  on(handler.CancelJob, "id", &apiv1.CancelJobRequest{Reason: actionReason, Force: true}),
+		"job.delete":  on(handler.PurgeJob, "id", &apiv1.PurgeJobRequest{Force: true}).then("jobs"),
+		"job.now":     on(handler.RetryNow, "id", &apiv1.RetryNowRequest{}),
+		"job.start":   on(handler.StartJob, "id", &apiv1.StartJobRequest{}),
+		"job.pause":   on(handler.PauseJob, "id", &apiv1.PauseJobRequest{Reason: actionReason}),
+		"job.resume":  on(handler.ResumeJob, "id", &apiv1.ResumeJobRequest{}),
+		"job.retry":   by(&apiv1.RetryJobRequest{}, retryJob),
+		"job.fork":    by(&apiv1.ForkJobRequest{}, forkJob),
+		"job.hold":    edit(&apiv1.PauseJobRequest{}, holdJob, "Breakpoint in job NAME", "Set breakpoint"),
+		"job.bind":    edit(&apiv1.BindJobRequest{}, bindJob, "Version of job NAME", "Pin"),
+		"job.change":  edit(&apiv1.ChangeInputRequest{}, changeInput, "Input of job NAME", "Change"),
+		"job.move":    edit(&apiv1.StartJobRequest{}, moveJob, "Start time of job NAME", "Reschedule"),
+		"job.signal":  edit(&apiv1.SendSignalRequest{}, sendSignal, "Signal to job NAME", "Send"),
+		"link.create": edit(&apiv1.CreateLinkRequest{}, createLink, "Approval link for job NAME", "Create"),
+		"map.set":     edit(&apiv1.SetMapRequest{}, setMap, "Map of job NAME", "Change"),
+		"jobs.roll":   edit(&apiv1.RollJobsRequest{}, rollJobs, "Move the jobs of NAME", "Move"),
+		"jobs.all":    {request: &apiv1.CancelJobRequest{}, run: (*dashboard).applyBulk}, // the least that one needs
+		"dead.stop":   on(handler.StopRedrive, "id", &apiv1.StopRedriveRequest{}),
+
+		"queue.pause":   on(handler.PauseQueue, "name.queue", &apiv1.PauseQueueRequest{}),
+		"queue.resume":  on(handler.ResumeQueue, "name.queue", &apiv1.ResumeQueueRequest{}),
+		"queue.drain":   on(handler.DrainQueue, "name.queue", &apiv1.DrainQueueRequest{}),
+		"queue.undrain": on(handler.UndrainQueue, "name.queue", &apiv1.UndrainQueueRequest{}),
+		"queue.purge":   on(handler.PurgeQueue, "name.queue", &apiv1.PurgeQueueRequest{}),
+		"queue.delete":  on(handler.DeleteQueue, "name.queue", &apiv1.DeleteQueueRequest{}).then("queues"),
+		"queue.set":     edit(&apiv1.SetQueueRequest{}, setQueue, "Settings of queue NAME", "Set"),
+		"limit.create":  edit(&apiv1.SetLimitRequest{}, createLimit, "New limit", "Create"),
+		"limit.set":     edit(&apiv1.SetLimitRequest{}, setLimit, "Limit on NAME", "Change"),
+		"limit.pause":   edit(&apiv1.SetLimitRequest{}, pauseTask, "Pause a task", "Pause"),
+		"limit.delete":  by(&apiv1.DeleteLimitRequest{}, deleteLimit),
+
+		"schedule.create":   edit(&apiv1.SetScheduleRequest{}, createSchedule, "New schedule", "Create"),
+		"schedule.set":      edit(&apiv1.SetScheduleRequest{}, setSchedule, "Schedule NAME", "Change"),
+		"schedule.backfill": edit(&apiv1.BackfillScheduleRequest{}, backfill, "Backfill schedule NAME", "Backfill"),
+		"schedule.trigger":  by(&apiv1.TriggerScheduleRequest{}, triggerSchedule),
+		"schedule.pause":    on(handler.PauseSchedule, "name", &apiv1.PauseScheduleRequest{Note: actionReason}),
+		"schedule.resume":   on(handler.ResumeSchedule, "name", &apiv1.ResumeScheduleRequest{}),
+		"schedule.delete":   on(handler.DeleteSchedule, "name", &apiv1.DeleteScheduleRequest{}).then("schedules"),
+
+		"batch.create": edit(&apiv1.CreateBatchRequest{}, createBatch, "New batch", "Create"),
+		"batch.cancel": on(handler.CancelBatch, "id", &apiv1.CancelBatchRequest{Reason: actionReason}),
+		"batch.close":  on(handler.CloseBatch, "id", &apiv1.CloseBatchRequest{}),
+		"batch.reopen": on(handler.ReopenBatch, "id", &apiv1.ReopenBatchRequest{}),
+		"batch.delete": on(handler.PurgeBatch, "id", &apiv1.PurgeBatchRequest{}).then("batches"),
+
+		"source.create":   edit(&apiv1.SetWebhookRequest{}, setSource, "New webhook source", "Create"),
+		"source.set":      edit(&apiv1.SetWebhookRequest{}, setSource, "Webhook source NAME", "Change"),
+		"source.pause":    onWebhook("source", "pause"),
+		"source.resume":   onWebhook("source", "resume"),
+		"source.delete":   onWebhook("source", "delete"),
+		"endpoint.create": edit(&apiv1.SetWebhookRequest{}, setEndpoint, "New webhook endpoint", "Create"),
+		"endpoint.set":    edit(&apiv1.SetWebhookRequest{}, setEndpoint, "Webhook endpoint NAME", "Change"),
+		"endpoint.pause":  onWebhook("endpoint", "pause"),
+		"endpoint.resume": onWebhook("endpoint", "resume"),
+		"endpoint.test":   onWebhook("endpoint", "test"),
+		"endpoint.delete": onWebhook("endpoint", "delete").then("webhooks"),
+		"delivery.again":  on(handler.ReplayDelivery, "id", &apiv1.ReplayDeliveryRequest{}),
+		"delivery.failed": on(handler.ReplayDelivery, "endpoint", &apiv1.ReplayDeliveryRequest{}),
+		"delivery.now":    on(handler.RetryDeliveriesNow, "endpoint", &apiv1.RetryDeliveriesNowRequest{}),
+
+		"namespace.create": edit(&apiv1.SetNamespaceRequest{}, setNamespace, "New quotas", "Create"),
+		"namespace.set":    edit(&apiv1.SetNamespaceRequest{}, setNamespace, "Quotas of namespace NAME", "Set"),
+		"namespace.delete": on(handler.DeleteNamespace, "name", &apiv1.DeleteNamespaceRequest{}),
+		"token.create":     edit(&apiv1.CreateTokenRequest{}, createToken, "New token", "Create"),
+		"token.revoke":     on(handler.DeleteToken, "name", &apiv1.DeleteTokenRequest{}),
+		"decoder.set":      edit(nil, setDecoder, "Decoder", "Save"),
 	}
 }
 
-// actions maps the value of a form's "do" field to its handler. A cancellation or deletion is forced,
-// because the user has by then accepted each of its consequences; see checkAccepted.
-var actions = map[string]action{
-	"task.run":     runTask,
-	"workflow.run": runWorkflow,
-	"job.cancel": on(apiv1connect.FanfoldHandler.CancelJob, func(ns, name string) *apiv1.CancelJobRequest {
-		return &apiv1.CancelJobRequest{Id: name, Namespace: ns, Reason: actionReason, Force: true}
-	}),
-	"job.retry": retryJob,
-	"job.now": on(apiv1connect.FanfoldHandler.RetryNow, func(ns, name string) *apiv1.RetryNowRequest {
-		return &apiv1.RetryNowRequest{Id: name, Namespace: ns}
-	}),
-	"job.start": on(apiv1connect.FanfoldHandler.StartJob, func(ns, name string) *apiv1.StartJobRequest {
-		return &apiv1.StartJobRequest{Id: name, Namespace: ns}
-	}),
-	"job.pause": on(apiv1connect.FanfoldHandler.PauseJob, func(ns, name string) *apiv1.PauseJobRequest {
-		return &apiv1.PauseJobRequest{Id: name, Namespace: ns, Reason: actionReason}
-	}),
-	"job.resume": on(apiv1connect.FanfoldHandler.ResumeJob, func(ns, name string) *apiv1.ResumeJobRequest {
-		return &apiv1.ResumeJobRequest{Id: name, Namespace: ns}
-	}),
-	"job.hold": func(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-		_, err := call(ctx, api.PauseJob, &apiv1.PauseJobRequest{
-			Id: form.Get("name"), Namespace: form.Get("namespace"), Before: form.Get("before"), Reason: actionReason,
-		})
-		return "", err
-	},
-	"job.bind":   bindJob,
-	"job.change": changeInput,
-	"job.fork":   forkJob,
-	"jobs.roll":  rollJobs,
-	"job.delete": on(apiv1connect.FanfoldHandler.PurgeJob, func(ns, name string) *apiv1.PurgeJobRequest {
-		return &apiv1.PurgeJobRequest{Id: name, Namespace: ns, Force: true}
-	}),
-	"job.move":   moveJob,
-	"map.set":    setMap,
-	"job.signal": sendSignal,
-	"dead.stop": on(apiv1connect.FanfoldHandler.StopRedrive, func(ns, name string) *apiv1.StopRedriveRequest {
-		return &apiv1.StopRedriveRequest{Id: name, Namespace: ns}
-	}),
-	"queue.pause": on(apiv1connect.FanfoldHandler.PauseQueue, func(ns, name string) *apiv1.PauseQueueRequest {
-		return &apiv1.PauseQueueRequest{Name: &apiv1.QueueName{Namespace: ns, Queue: name}}
-	}),
-	"queue.resume": on(apiv1connect.FanfoldHandler.ResumeQueue, func(ns, name string) *apiv1.ResumeQueueRequest {
-		return &apiv1.ResumeQueueRequest{Name: &apiv1.QueueName{Namespace: ns, Queue: name}}
-	}),
-	"queue.drain": on(apiv1connect.FanfoldHandler.DrainQueue, func(ns, name string) *apiv1.DrainQueueRequest {
-		return &apiv1.DrainQueueRequest{Name: &apiv1.QueueName{Namespace: ns, Queue: name}}
-	}),
-	"queue.undrain": on(apiv1connect.FanfoldHandler.UndrainQueue, func(ns, name string) *apiv1.UndrainQueueRequest {
-		return &apiv1.UndrainQueueRequest{Name: &apiv1.QueueName{Namespace: ns, Queue: name}}
-	}),
-	"queue.purge": on(apiv1connect.FanfoldHandler.PurgeQueue, func(ns, name string) *apiv1.PurgeQueueRequest {
-		return &apiv1.PurgeQueueRequest{Name: &apiv1.QueueName{Namespace: ns, Queue: name}}
-	}),
-	"queue.delete": on(apiv1connect.FanfoldHandler.DeleteQueue, func(ns, name string) *apiv1.DeleteQueueRequest {
-		return &apiv1.DeleteQueueRequest{Name: &apiv1.QueueName{Namespace: ns, Queue: name}}
-	}),
-	"workflow.delete": on(apiv1connect.FanfoldHandler.DeleteWorkflow,
-		func(ns, name string) *apiv1.DeleteWorkflowRequest {
-			return &apiv1.DeleteWorkflowRequest{Namespace: ns, Name: name}
-		}),
-	"queue.set":         setQueue,
-	"limit.set":         setLimit,
-	"limit.delete":      deleteLimit,
-	"schedule.set":      setSchedule,
-	"schedule.backfill": backfill,
-	"schedule.delete": on(apiv1connect.FanfoldHandler.DeleteSchedule, func(ns, name string) *apiv1.DeleteScheduleRequest {
-		return &apiv1.DeleteScheduleRequest{Namespace: ns, Name: name}
-	}),
-	"schedule.pause": on(apiv1connect.FanfoldHandler.PauseSchedule, func(ns, name string) *apiv1.PauseScheduleRequest {
-		return &apiv1.PauseScheduleRequest{Namespace: ns, Name: name, Note: actionReason}
-	}),
-	"schedule.resume": on(apiv1connect.FanfoldHandler.ResumeSchedule, func(ns, name string) *apiv1.ResumeScheduleRequest {
-		return &apiv1.ResumeScheduleRequest{Namespace: ns, Name: name}
-	}),
-	"schedule.trigger": on(apiv1connect.FanfoldHandler.TriggerSchedule, func(ns, name string) *apiv1.TriggerScheduleRequest {
-		return &apiv1.TriggerScheduleRequest{Namespace: ns, Name: name}
-	}),
-	"batch.cancel": on(apiv1connect.FanfoldHandler.CancelBatch, func(ns, name string) *apiv1.CancelBatchRequest {
-		return &apiv1.CancelBatchRequest{Id: name, Namespace: ns, Reason: actionReason}
-	}),
-	"batch.create": createBatch,
-	"batch.close": on(apiv1connect.FanfoldHandler.CloseBatch, func(ns, name string) *apiv1.CloseBatchRequest {
-		return &apiv1.CloseBatchRequest{Id: name, Namespace: ns}
-	}),
-	"batch.reopen": on(apiv1connect.FanfoldHandler.ReopenBatch, func(ns, name string) *apiv1.ReopenBatchRequest {
-		return &apiv1.ReopenBatchRequest{Id: name, Namespace: ns}
-	}),
-	"batch.delete": on(apiv1connect.FanfoldHandler.PurgeBatch, func(ns, name string) *apiv1.PurgeBatchRequest {
-		return &apiv1.PurgeBatchRequest{Id: name, Namespace: ns}
-	}),
-	"source.pause": on(apiv1connect.FanfoldHandler.ChangeWebhook, func(ns, name string) *apiv1.ChangeWebhookRequest {
-		return &apiv1.ChangeWebhookRequest{Name: source(ns, name), Change: "pause"}
-	}),
-	"source.resume": on(apiv1connect.FanfoldHandler.ChangeWebhook, func(ns, name string) *apiv1.ChangeWebhookRequest {
-		return &apiv1.ChangeWebhookRequest{Name: source(ns, name), Change: "resume"}
-	}),
-	"source.set": setSource,
-	"source.delete": on(apiv1connect.FanfoldHandler.ChangeWebhook, func(ns, name string) *apiv1.ChangeWebhookRequest {
-		return &apiv1.ChangeWebhookRequest{Name: source(ns, name), Change: "delete"}
-	}),
-	"endpoint.delete": on(apiv1connect.FanfoldHandler.ChangeWebhook, func(ns, name string) *apiv1.ChangeWebhookRequest {
-		return &apiv1.ChangeWebhookRequest{Name: endpoint(ns, name), Change: "delete"}
-	}),
-	"delivery.again": on(apiv1connect.FanfoldHandler.ReplayDelivery, func(ns, name string) *apiv1.ReplayDeliveryRequest {
-		return &apiv1.ReplayDeliveryRequest{Namespace: ns, Id: name}
-	}),
-	"delivery.failed": replayFailed,
-	"delivery.now": on(apiv1connect.FanfoldHandler.RetryDeliveriesNow,
-		func(ns, name string) *apiv1.RetryDeliveriesNowRequest {
-			return &apiv1.RetryDeliveriesNowRequest{Namespace: ns, Endpoint: name}
-		}),
-	"endpoint.pause": on(apiv1connect.FanfoldHandler.ChangeWebhook, func(ns, name string) *apiv1.ChangeWebhookRequest {
-		return &apiv1.ChangeWebhookRequest{Name: endpoint(ns, name), Change: "pause"}
-	}),
-	"endpoint.resume": on(apiv1connect.FanfoldHandler.ChangeWebhook, func(ns, name string) *apiv1.ChangeWebhookRequest {
-		return &apiv1.ChangeWebhookRequest{Name: endpoint(ns, name), Change: "resume"}
-	}),
-	"endpoint.test": on(apiv1connect.FanfoldHandler.ChangeWebhook, func(ns, name string) *apiv1.ChangeWebhookRequest {
-		return &apiv1.ChangeWebhookRequest{Name: endpoint(ns, name), Change: "test"}
-	}),
-	"namespace.set": setNamespace,
-	"namespace.delete": on(apiv1connect.FanfoldHandler.DeleteNamespace, func(_, name string) *apiv1.DeleteNamespaceRequest {
-		return &apiv1.DeleteNamespaceRequest{Name: name}
-	}),
-	"token.revoke": on(apiv1connect.FanfoldHandler.DeleteToken, func(_, name string) *apiv1.DeleteTokenRequest {
-		return &apiv1.DeleteTokenRequest{Name: name}
-	}),
+// May reports whether the user's role allows an action.
+func (f *frame) May(do string) bool {
+	request := actions[do].request
+	return request == nil || f.permits == nil || f.permits(request)
 }
 
-// pageAfterDelete maps the actions that delete a page's subject to the list to redirect to.
-var pageAfterDelete = map[string]string{
-	"job.delete": "jobs", "schedule.delete": "schedules", "batch.delete": "batches", "endpoint.delete": "webhooks",
-	"queue.delete": "queues", "workflow.delete": "workflows",
+// Allowed returns the bulk actions that the user's role allows.
+func (f *frame) Allowed(all []string) []string {
+	return slices.DeleteFunc(slices.Clone(all), func(do string) bool { return !f.May(bulks[do].each) })
 }
 
-func source(ns, name string) *apiv1.WebhookName {
-	return &apiv1.WebhookName{Namespace: ns, Kind: &apiv1.WebhookName_Source{Source: name}}
-}
-
-func endpoint(ns, name string) *apiv1.WebhookName {
-	return &apiv1.WebhookName{Namespace: ns, Kind: &apiv1.WebhookName_Endpoint{Endpoint: name}}
+// actionOfPage returns the action for which a page exists, or "".
+func actionOfPage(page string, q url.Values) string {
+	return map[string]string{
+		"form": q.Get("do"), "consequences": q.Get("do"), "bulk": bulks[q.Get("do")].each,
+		"retry": "job.retry", "fork": "job.fork", "start": "task.run",
+	}[page]
 }
 
 // do handles every form, and then redirects the browser.
@@ -188,18 +187,9 @@ func (d *dashboard) do(w http.ResponseWriter, r *http.Request) {
 		d.refuse(w, r, http.StatusForbidden, "the page has expired, or cookies are disabled: go back and try again")
 		return
 	}
-	switch form.Get("do") {
-	case "decoder.set":
-		d.setDecoder(w, r)
-		return
-	case "token.create":
-		d.createToken(w, r)
-		return
-	case "endpoint.set":
-		d.setEndpoint(w, r)
-		return
-	case "link.create":
-		d.createLink(w, r)
+	act := actions[form.Get("do")]
+	if act.edit != nil {
+		d.submitForm(w, r)
 		return
 	}
 	if d.rejectsInput(w, r) {
@@ -209,16 +199,7 @@ func (d *dashboard) do(w http.ResponseWriter, r *http.Request) {
 		d.submitRerun(w, r)
 		return
 	}
-	act := actions[form.Get("do")]
-	switch form.Get("do") {
-	case "jobs.all":
-		act = withoutAPI(d.applyBulk)
-	case "job.again":
-		act = withoutAPI(d.runAgain)
-	case "job.like":
-		act = withoutAPI(d.startLike)
-	}
-	if act == nil || form.Get("name") == "" {
+	if act.run == nil || form.Get("name") == "" {
 		d.refuse(w, r, http.StatusBadRequest, "unknown action")
 		return
 	}
@@ -226,13 +207,13 @@ func (d *dashboard) do(w http.ResponseWriter, r *http.Request) {
 		redirect(w, page, http.StatusSeeOther)
 		return
 	}
-	to, err := act(r.Context(), d.api, form)
+	to, err := act.run(d, r.Context(), form)
 	if err != nil {
 		d.refuse(w, r, http.StatusConflict, errorText(err))
 		return
 	}
-	if list := pageAfterDelete[form.Get("do")]; list != "" {
-		to = address(list, "namespace", form.Get("namespace"))
+	if act.list != "" {
+		to = address(act.list, "namespace", form.Get("namespace"))
 	}
 	redirect(w, cmp.Or(to, d.back(form.Get("back"))), http.StatusSeeOther)
 }
@@ -250,12 +231,11 @@ func (d *dashboard) back(text string) string {
 	return (&url.URL{Path: u.Path, RawQuery: u.Query().Encode()}).String()
 }
 
-// refuse renders the reason why an action failed. It keeps the input of a form that submits a job
-// or a signal.
+// refuse renders the reason why an action failed. It keeps the input of a form that submits a job.
 func (d *dashboard) refuse(w http.ResponseWriter, r *http.Request, status int, why string) {
 	f := &frame{Title: "Action failed", Error: why, Back: d.back(r.PostForm.Get("back")), Token: csrfToken(w, r), Namespace: r.PostForm.Get("namespace")}
 	switch r.PostForm.Get("do") {
-	case "task.run", "job.again", "job.like", "workflow.run", "job.signal", "link.create":
+	case "task.run", "job.again", "job.like", "workflow.run":
 		f.Typed = r.PostForm
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -282,11 +262,4 @@ func csrfToken(w http.ResponseWriter, r *http.Request) string {
 	http.SetCookie(w, c)
 	r.AddCookie(c)
 	return c.Value
-}
-
-// withoutAPI adapts a method of the dashboard, which already has the API, to an action.
-func withoutAPI(f func(context.Context, url.Values) (string, error)) action {
-	return func(ctx context.Context, _ apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-		return f(ctx, form)
-	}
 }

@@ -1,18 +1,17 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"crypto/sha256"
 	"math"
-	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
+	"github.com/fanfold/fanfold/cluster/internal/humanize"
 	"github.com/fanfold/fanfold/cluster/secret"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
@@ -24,25 +23,38 @@ func (d *dashboard) namespaces(ctx context.Context, _ url.Values, _ *pageState) 
 	return first(res.GetNamespaces()), nil
 }
 
-// setNamespace replaces all quotas of a namespace. The form is filled with the current ones, and an
-// empty field means no limit.
-func setNamespace(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	jobs, jobsErr := numberField(form, "jobs")
-	megabytes, bytesErr := numberField(form, "megabytes")
-	slots, slotsErr := numberField(form, "slots")
-	rate, rateErr := numberField(form, "rate")
-	if err := errors.Join(jobsErr, bytesErr, slotsErr, rateErr); err != nil {
-		return "", err
+// setNamespace creates or changes the quotas of a namespace.
+func setNamespace(ctx context.Context, f *form) (saver, error) {
+	q := &apiv1.SetNamespaceRequest{Name: f.name}
+	var old *apiv1.Namespace
+	if f.name == "" {
+		bind(f, "name", "Namespace", &q.Name, line("")).Required = true
+	} else {
+		res, err := call(ctx, f.api.GetNamespace, &apiv1.GetNamespaceRequest{Name: f.name})
+		if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
+			return nil, err
+		}
+		old = res.GetNamespace()
+		q.ExpectedRevision = f.edits(old.GetRevision())
 	}
-	bytes := min(megabytes, 1<<40) * 1_000_000
-	quota := &apiv1.Quota{Jobs: &jobs, Bytes: &bytes, Slots: &slots, Rate: &apiv1.SubmitRate{N: rate, PeriodMs: 1000}}
-	_, err := call(ctx, api.SetNamespace, &apiv1.SetNamespaceRequest{Name: strings.TrimSpace(form.Get("name")), Quota: quota})
-	return "", err
+	q.CreateOnly = old.GetRevision() == ""
+	was := old.GetQuota()
+	q.Quota = &apiv1.Quota{Jobs: new(was.GetJobs()), Bytes: new(was.GetBytes()), Slots: new(was.GetSlots())}
+	bind(f, "jobs", "Maximum unfinished jobs", q.Quota.Jobs, number[uint64]("no limit"))
+	bind(f, "bytes", "Maximum size of inputs and results, such as 10GB", q.Quota.Bytes, byteSize)
+	bind(f, "slots", "Maximum running tasks", q.Quota.Slots, number[uint64]("no limit"))
+	rate := cmp.Or(was.GetRate(), &apiv1.SubmitRate{PeriodMs: 1000})
+	count := bind(f, "rate", "Maximum submissions per period", &rate.N, number[uint64]("no limit"))
+	period := bind(f, "period", "Period", &rate.PeriodMs, duration(""))
+	count.Required = period.isChanged && rate.PeriodMs != 0
+	if count.isChanged || period.isChanged { // setting a rate resets its limiter
+		q.Quota.Rate = rate
+	}
+	return saving(f.api.SetNamespace, q), nil
 }
 
 type tokensView struct {
 	Tokens lines[*apiv1.Token]
-	Roles  []string
 	Closed bool // the cluster requires credentials even without tokens
 }
 
@@ -54,44 +66,42 @@ func (d *dashboard) tokens(ctx context.Context, _ url.Values, _ *pageState) (any
 	}
 	return &tokensView{
 		Tokens: first(res.GetTokens()),
-		Roles:  []string{"read", "submit", "work", "operate", "backup", "join", "metrics", "admin"},
 		Closed: call.ResponseHeader().Get(secret.ClosedHeader) != "",
 	}, nil
 }
 
-// createToken responds with the secret instead of a redirect. The secret is not stored, and in a
-// URL it would enter the browser's history.
-func (d *dashboard) createToken(w http.ResponseWriter, r *http.Request) {
-	form := r.PostForm
-	secret, sum := wire.NewSecret()
-	q := &apiv1.CreateTokenRequest{
-		Name: strings.TrimSpace(form.Get("name")), Role: form.Get("role"), Sha256: sum,
-		Namespaces: listField(form, "namespaces"), Queues: listField(form, "queues"),
-	}
-	lives, err := durationField(form, "lives")
-	if err == nil {
-		if lives > 0 {
-			q.ExpiresMs = time.Now().UnixMilli() + lives
+// createToken shows the secret before the token exists. The response to the confirmation may never be
+// seen, and after the first token every page needs that secret.
+func createToken(ctx context.Context, f *form) (saver, error) {
+	q := &apiv1.CreateTokenRequest{Role: "read"}
+	if v, err := f.tokens(ctx, nil, nil); err != nil {
+		return nil, err
+	} else if known := v.(*tokensView); len(known.Tokens.Rows) == 0 && !known.Closed {
+		res, err := call(ctx, f.api.ListNamespaces, &apiv1.ListNamespacesRequest{})
+		if err != nil {
+			return nil, err
 		}
-		_, err = call(r.Context(), d.api.CreateToken, q)
+		var workers uint64
+		for _, n := range res.GetNamespaces() {
+			workers += n.GetWorkers()
+		}
+		f.Warnings = []string{"The first token turns on authentication. It cuts off " +
+			humanize.Plural(workers, "connected worker") + " and every application, until each has a token."}
 	}
-	if err != nil {
-		d.refuse(w, r, http.StatusConflict, errorText(err))
-		return
+	var livesMS int64
+	bind(f, "name", "Name", &q.Name, line("")).Required = true
+	bind(f, "role", "Role", &q.Role, oneOf("read", "submit", "work", "operate", "backup", "join", "metrics", "admin"))
+	bind(f, "namespaces", "Namespaces (comma-separated)", &q.Namespaces, names)
+	bind(f, "queues", "Queues (comma-separated)", &q.Queues, names)
+	if bind(f, "lives", "Expires in", &livesMS, duration("never")); livesMS > 0 {
+		since, _ := parseTime(f.once("since", time.Now().Format(time.RFC3339Nano))) // the same for a second click
+		q.ExpiresMs = since + livesMS
 	}
-	d.showSecret(w, r, "token", "Token "+q.GetName(), secret)
-}
-
-// showSecret shows a new secret. kind selects the page's text.
-func (d *dashboard) showSecret(w http.ResponseWriter, r *http.Request, kind, of, secret string) {
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Cache-Control", "no-store")
-	d.render(w, "secret", &frame{Name: kind, Title: of, Back: d.back(r.PostForm.Get("back")), View: secret})
-}
-
-// listField parses a list of names separated by commas or spaces.
-func listField(form url.Values, field string) []string {
-	return strings.FieldsFunc(form.Get(field), func(r rune) bool { return r == ',' || r == ' ' })
+	secret, _ := wire.NewSecret()
+	f.Secret = f.once("generated", secret)
+	sum := sha256.Sum256([]byte(f.Secret))
+	q.Sha256 = sum[:]
+	return saving(f.api.CreateToken, q), nil
 }
 
 type auditView struct {

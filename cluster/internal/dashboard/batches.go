@@ -5,7 +5,6 @@ import (
 	"net/url"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 type batchesView struct {
@@ -44,7 +43,10 @@ func (d *dashboard) batch(ctx context.Context, q url.Values, _ *pageState) (any,
 }
 
 // createBatch creates an open batch, to which applications add jobs by its ID.
-func createBatch(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	res, err := call(ctx, api.CreateBatch, &apiv1.CreateBatchRequest{Namespace: form.Get("namespace"), Name: form.Get("name")})
-	return address("batch", "id", res.GetId(), "namespace", form.Get("namespace")), err
+func createBatch(_ context.Context, f *form) (saver, error) {
+	q := &apiv1.CreateBatchRequest{Namespace: f.namespace, Id: derivedID(f.sent)}
+	f.Notes = []string{"Applications add jobs to a batch by its ID."}
+	f.to = address("batch", "id", q.Id, "namespace", f.namespace)
+	bind(f, "name", "Name", &q.Name, line("")).Required = true
+	return saving(f.api.CreateBatch, q), nil
 }

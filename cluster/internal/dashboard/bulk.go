@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -32,8 +35,17 @@ var errPageExpired = notFound("the page has expired: go back and reload it")
 type bulkAction struct {
 	Button, Becomes string
 	States          []string
-	action          string // of the bulk operation on a filter
-	each            action // for selected jobs, which therefore needs no finished upgrade
+	action          string     // of the bulk operation on a filter
+	each            string     // for selected jobs, which therefore needs no finished upgrade
+	answers         url.Values // the user's, for each job of a retry or a rewind
+}
+
+// bulkOf returns the named action with the answers in a query or form.
+func bulkOf(name string, q url.Values) (b bulkAction, ok bool) {
+	b, ok = bulks[name]
+	b.answers = maps.Clone(q)
+	maps.DeleteFunc(b.answers, func(field string, _ []string) bool { return !strings.HasPrefix(field, answerPrefix) })
+	return b, ok
 }
 
 func (b bulkAction) appliesTo(j *apiv1.JobStatus) bool {
@@ -51,36 +63,36 @@ var (
 	bulks     = map[string]bulkAction{
 		"now": {
 			Button: "Retry now", Becomes: "retried without waiting for the rest of the backoff.",
-			States: []string{"RETRY"}, action: "RETRY_NOW", each: actions["job.now"],
+			States: []string{"RETRY"}, action: "RETRY_NOW", each: "job.now",
 		},
 		"start": {
 			Button: "Start now", Becomes: "started now, however far off the start time is.",
-			States: []string{"SCHEDULED"}, action: "START", each: actions["job.start"],
+			States: []string{"SCHEDULED"}, action: "START", each: "job.start",
 		},
 		"pause": {
 			Button: "Pause", Becomes: "paused. Running tasks finish, and no new tasks start.",
-			States: running, action: "PAUSE", each: actions["job.pause"],
+			States: running, action: "PAUSE", each: "job.pause",
 		},
 		"resume": {
 			Button: "Resume", Becomes: "resumed.",
-			States: []string{"PAUSED"}, action: "RESUME", each: actions["job.resume"],
+			States: []string{"PAUSED"}, action: "RESUME", each: "job.resume",
 		},
 		"cancel": {
 			Button:  "Cancel",
 			Becomes: "canceled. Once a job is canceled, none of its tasks starts. This cannot be undone.",
-			States:  append(slices.Clip(running), "PAUSED"), action: "CANCEL", each: actions["job.cancel"],
+			States:  append(slices.Clip(running), "PAUSED"), action: "CANCEL", each: "job.cancel",
 		},
 		"retry": {
 			Button: "Retry", Becomes: "retried from the failed steps.",
-			States: []string{"FAILURE", "CANCELED"}, action: "RETRY", each: actions["job.retry"],
+			States: []string{"FAILURE", "CANCELED"}, action: "RETRY", each: "job.retry",
 		},
 		"rewind": {
 			Button: "Rewind", Becomes: "run again from that journal entry.",
-			States: []string{"RETRY", "FAILURE", "CANCELED"}, action: "REWIND",
+			States: []string{"RETRY", "FAILURE", "CANCELED"}, action: "REWIND", each: "job.retry",
 		},
 		"delete": {
 			Button: "Delete", Becomes: "deleted, with all inputs, results and logs. This cannot be undone.",
-			States: []string{"SUCCESS", "FAILURE", "CANCELED"}, action: "DELETE", each: actions["job.delete"],
+			States: []string{"SUCCESS", "FAILURE", "CANCELED"}, action: "DELETE", each: "job.delete",
 		},
 	}
 )
@@ -102,25 +114,29 @@ type bulkView struct {
 	Descendants      bool
 	OfferDescendants bool
 	TopLevel         bool
+
+	Questions      []question // of the rejected jobs that are listed
+	Query, Answers url.Values
 }
 
 // bulk shows the confirmation for an action on selected rows or on a whole filter, with the number
 // of jobs affected.
 func (d *dashboard) bulk(ctx context.Context, q url.Values, _ *pageState) (any, error) {
-	b, ok := bulks[q.Get("do")]
+	b, ok := bulkOf(q.Get("do"), q)
 	if !ok || len(q["job"]) > maxRows {
 		return nil, notFound("unknown action")
 	}
 	v := &bulkView{
 		filter: filterOf(q), Do: q.Get("do"), Button: b.Button, Becomes: b.Becomes, ID: ulid.Make().String(),
 		Selection: q.Has("selected"), From: q.Get("from"), Rate: defaultBulkRate,
-		Descendants: q.Get("descendants") != "", TopLevel: q.Get("top_level") != "",
+		Descendants: q.Get("descendants") != "", TopLevel: q.Get("top_level") != "", Query: q, Answers: b.answers,
 	}
+	defer d.askAbout(ctx, v)
 	if rate, err := strconv.Atoi(q.Get("rate")); err == nil && rate > 0 { // a link may propose a gentler one
 		v.Rate = min(rate, defaultBulkRate)
 	}
 	if v.Selection {
-		return v, d.selected(ctx, v, q["job"])
+		return v, d.selected(ctx, b, v, q["job"])
 	}
 	op, err := b.operation(q)
 	if err != nil {
@@ -131,6 +147,25 @@ func (d *dashboard) bulk(ctx context.Context, q url.Values, _ *pageState) (any, 
 		return v, nil
 	}
 	return v, d.countBulk(ctx, v, op)
+}
+
+var jobID = regexp.MustCompile(`\b[0-9A-Z]{26}\b`)
+
+// askAbout gives a bulk retry the questions that the Retry pages of its rejected jobs have.
+func (d *dashboard) askAbout(ctx context.Context, v *bulkView) {
+	var asked []*apiv1.Question
+	for _, rejection := range firstOf(v.Rejections, maxListedRejections).Rows {
+		if v.Do == "retry" || v.Do == "rewind" {
+			plan, _ := call(ctx, d.api.PreviewRerun, &apiv1.PreviewRerunRequest{
+				Id: jobID.FindString(rejection), Namespace: v.Namespace, RetryFrom: v.From, Answers: answersOf(v.Answers),
+			})
+			asked = append(asked, plan.GetQuestions()...)
+		}
+	}
+	v.Questions = questionsOf(asked, nil)
+	for _, q := range v.Questions {
+		v.Query.Del(q.Field()) // it was not enough, and the page asks again
+	}
 }
 
 // describeFilter returns a filter in words, with its state named as on all pages.
@@ -156,7 +191,7 @@ func (b bulkAction) operation(q url.Values) (*apiv1.BulkOperation, error) {
 	request, err := f.request()
 	return &apiv1.BulkOperation{
 		Action: b.action, Filter: request, From: q.Get("from"), Descendants: q.Get("descendants") != "",
-		TopLevel: q.Get("top_level") != "", Force: true,
+		TopLevel: q.Get("top_level") != "", Force: true, Answers: answersOf(b.answers),
 	}, err
 }
 
@@ -171,17 +206,17 @@ func (d *dashboard) countBulk(ctx context.Context, v *bulkView, op *apiv1.BulkOp
 	return err
 }
 
-func (d *dashboard) selected(ctx context.Context, v *bulkView, ids []string) error {
+func (d *dashboard) selected(ctx context.Context, b bulkAction, v *bulkView, ids []string) error {
 	for _, id := range ids {
 		j, err := d.getJob(ctx, id, v.Namespace)
 		switch {
 		case err != nil && connect.CodeOf(err) != connect.CodeNotFound:
 			return err
-		case err == nil && d.applies(ctx, bulks[v.Do], j):
+		case err == nil && d.applies(ctx, b, j):
 			v.IDs = append(v.IDs, id)
 		}
 	}
-	v.Preview = *d.previewJobs(ctx, bulks[v.Do], v.Namespace, v.IDs...)
+	v.Preview = *d.previewJobs(ctx, b, v.Namespace, v.IDs...)
 	v.Jobs = uint64(len(v.IDs)) - v.Rejected
 	v.Skipped = uint64(len(ids) - len(v.IDs))
 	return nil
@@ -192,8 +227,8 @@ func (d *dashboard) selected(ctx context.Context, v *bulkView, ids []string) err
 func (d *dashboard) applyBulk(ctx context.Context, form url.Values) (string, error) {
 	f := filterOf(form)
 	ids := form["job"]
-	b, ok := bulks[form.Get("act")]
-	if !ok || len(ids) > maxRows || (len(ids) > 0 && b.each == nil) {
+	b, ok := bulkOf(form.Get("act"), form)
+	if !ok || len(ids) > maxRows || (len(ids) > 0 && b.action == "REWIND") {
 		return "", notFound("unknown action")
 	}
 	if len(ids) > 0 {
@@ -227,7 +262,7 @@ func (d *dashboard) applyBulk(ctx context.Context, form url.Values) (string, err
 		Id: form.Get("name"), Namespace: f.Namespace, Operation: op, Jobs: uint32(rate), PeriodMs: 1000,
 		Reason: actionReason + ", in bulk operation " + form.Get("name"), Expected: expected,
 	})
-	if connect.CodeOf(err) == connect.CodePermissionDenied && b.each != nil && !op.Descendants && !op.TopLevel {
+	if connect.CodeOf(err) == connect.CodePermissionDenied && b.action != "REWIND" && !op.Descendants && !op.TopLevel {
 		return f.Address("jobs"), d.applyDirectly(ctx, b, form, rate, expected)
 	}
 	return address("bulks", "namespace", f.Namespace), err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"sync"
@@ -104,7 +105,9 @@ func (d *dashboard) each(ctx context.Context, b bulkAction, namespace string, id
 			slots <- struct{}{}
 			wg.Go(func() {
 				defer func() { <-slots }()
-				if _, err := b.each(ctx, d.api, url.Values{"name": {id}, "namespace": {namespace}}); err != nil {
+				form := url.Values{"name": {id}, "namespace": {namespace}}
+				maps.Copy(form, b.answers)
+				if _, err := actions[b.each].run(d, ctx, form); err != nil {
 					mu.Lock()
 					defer mu.Unlock()
 					failures = append(failures, failure{job: id, err: err})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/statusview"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 var errCountTimeout = errors.New("there are too many jobs to count")
@@ -71,7 +72,11 @@ func (d *dashboard) consequences(ctx context.Context, q url.Values, _ *pageState
 
 // previewJobs previews an action on some jobs. If that fails, its consequences say so.
 func (d *dashboard) previewJobs(ctx context.Context, b bulkAction, namespace string, ids ...string) *statusview.Preview {
-	p, _ := statusview.PreviewJobs(d.previewCall(ctx), namespace, b.action, ids...)
+	preview := d.previewCall(ctx)
+	p, _ := statusview.PreviewJobs(func(q *apiv1.PreviewBulkRequest) (*apiv1.PreviewBulkResponse, error) {
+		q.Operation.Answers = answersOf(b.answers)
+		return preview(q)
+	}, namespace, b.action, ids...)
 	return p
 }
 

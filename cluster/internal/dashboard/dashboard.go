@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"embed"
 	"html/template"
@@ -13,8 +14,11 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"github.com/oklog/ulid/v2"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/items"
+	"github.com/fanfold/fanfold/cluster/internal/jobdetail"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -48,7 +52,8 @@ type view func(ctx context.Context, q url.Values, state *pageState) (any, error)
 // pageState is what a live page keeps between refreshes. The zero value is a page that was just
 // opened.
 type pageState struct {
-	initial  bool // this is the initial load, so slow parts are left to the live stream
+	id       string // see frame.ID
+	initial  bool   // this is the initial load, so slow parts are left to the live stream
 	logs     logTail
 	input    itemInput
 	results  map[string]stepResults // of map-reduce steps, by name
@@ -118,6 +123,7 @@ func New(api apiv1connect.FanfoldHandler) http.Handler {
 		{"start", page{"Start a job", d.start, "jobs"}},
 		{"retry", page{"Retry job", d.retry, "jobs"}},
 		{"fork", page{"Fork job", d.fork, "jobs"}},
+		{"form", page{"Form", d.openForm, "overview"}},
 		{"errors", page{"Errors", d.errorGroups, "errors"}},
 		{"deadjobs", page{"Failed jobs", d.deadJobs, "errors"}},
 		{"queues", page{"Queues", d.queues, "queues"}},
@@ -182,6 +188,7 @@ type frame struct {
 	Menu        []link
 	MoreMenu    []link
 	Token       string
+	ID          string // of this page load, for derivedID
 	Back        string // this page's relative address, with its query
 	Namespace   string
 	Typed       url.Values // values with which to fill in a form
@@ -193,7 +200,8 @@ type frame struct {
 	Error       string
 	View        any
 
-	status int // HTTP status; 0 means 200
+	status  int // HTTP status; 0 means 200
+	permits func(request proto.Message) bool
 }
 
 type link struct {
@@ -247,7 +255,15 @@ func (d *dashboard) load(r *http.Request, name string, p page, state *pageState)
 	q := r.URL.Query()
 	q.Del("live")
 	f := &frame{Name: name, Title: p.title, Token: csrfToken(nil, r), Back: name, Namespace: q.Get("namespace"), Asked: r.Host}
-	f.Name = name
+	state.id = cmp.Or(state.id, ulid.Make().String())
+	f.ID = state.id
+	if adviser, ok := d.api.(jobdetail.Adviser); ok {
+		f.permits = func(request proto.Message) bool { return adviser.Permits(r.Context(), request) }
+	}
+	if name == "form" { // it belongs to the page that it came from
+		back, _, _ := strings.Cut(d.back(cmp.Or(q.Get("back"), r.PostForm.Get("back"))), "?")
+		p.menu = d.pages[back].menu
+	}
 	if len(q) > 0 {
 		f.Back += "?" + q.Encode()
 	}
@@ -262,6 +278,10 @@ func (d *dashboard) load(r *http.Request, name string, p page, state *pageState)
 		f.NoLeader = errorText(state.clusterErr)
 	} else {
 		f.Nodes, f.NoLeader = otherNodes(state.cluster, r.Host, r.TLS != nil)
+	}
+	if !f.May(actionOfPage(name, q)) {
+		f.Error, f.status = "Your role does not allow this action.", http.StatusForbidden
+		return f
 	}
 	v, err := p.view(ctx, q, state)
 	if filled, ok := v.(interface{ typed() url.Values }); ok && err == nil {

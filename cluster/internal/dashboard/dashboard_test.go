@@ -3,7 +3,6 @@ package dashboard
 import (
 	"bufio"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -149,12 +148,6 @@ func (n *node) GetSchedule(context.Context, *apiv1.GetScheduleRequest) (*apiv1.G
 	}})
 }
 
-func (n *node) SetSchedule(_ context.Context, r *apiv1.SetScheduleRequest) (*apiv1.SetScheduleResponse, error) {
-	s := r.GetSchedule()
-	n.done = append(n.done, fmt.Sprintf("%s every %d cron %s graph %s", s.GetName(), s.GetEveryMs(), s.GetCron(), s.GetGraph()))
-	return answer(&apiv1.SetScheduleResponse{})
-}
-
 func (n *node) PreviewSchedule(context.Context, *apiv1.PreviewScheduleRequest) (*apiv1.PreviewScheduleResponse, error) {
 	return answer(&apiv1.PreviewScheduleResponse{Ticks: []*apiv1.PreviewTick{{TickMs: 1}}})
 }
@@ -170,17 +163,6 @@ func (n *node) ListBatchJobs(context.Context, *apiv1.ListBatchJobsRequest) (*api
 func (n *node) RetryJob(_ context.Context, r *apiv1.RetryJobRequest) (*apiv1.RetryJobResponse, error) {
 	n.done = append(n.done, "retry "+r.GetId())
 	return answer(&apiv1.RetryJobResponse{})
-}
-
-func (n *node) SendSignal(_ context.Context, r *apiv1.SendSignalRequest) (*apiv1.SendSignalResponse, error) {
-	n.done = append(n.done, fmt.Sprintf("%s to %s: %s", r.GetName(), r.GetId(), r.GetValue()))
-	return answer(&apiv1.SendSignalResponse{})
-}
-
-func (n *node) SetLimit(_ context.Context, r *apiv1.SetLimitRequest) (*apiv1.SetLimitResponse, error) {
-	l := r.GetLimit()
-	n.done = append(n.done, fmt.Sprintf("%s %s %s %d in %d", l.GetScope(), l.GetName(), l.GetKind(), l.GetN(), l.GetPeriodMs()))
-	return answer(&apiv1.SetLimitResponse{})
 }
 
 func (n *node) ExplainTask(context.Context, *apiv1.ExplainTaskRequest) (*apiv1.ExplainTaskResponse, error) {
@@ -225,19 +207,8 @@ func (n *node) ListDeliveries(context.Context, *apiv1.ListDeliveriesRequest) (*a
 	}}})
 }
 
-func (n *node) SetWebhook(_ context.Context, m *apiv1.SetWebhookRequest) (*apiv1.SetWebhookResponse, error) {
-	if m.GetSource() != nil {
-		n.done = append(n.done, fmt.Sprintf("%s runs %s, signed as %s by %q, of %q", m.GetName().GetSource(),
-			m.GetSource().GetGraph(), m.GetSource().GetScheme(), m.GetSecrets(), m.GetSource().GetEvents()))
-	} else {
-		n.done = append(n.done, fmt.Sprintf("%s at %s gets %q of %q, %d secrets, rotate %v", m.GetName().GetEndpoint(),
-			m.GetEndpoint().GetUrl(), m.GetEndpoint().GetEvents(), m.GetEndpoint().GetWorkflows(), len(m.GetSecrets()), m.GetRotate()))
-	}
-	return answer(&apiv1.SetWebhookResponse{})
-}
-
 func (n *node) ListLimits(context.Context, *apiv1.ListLimitsRequest) (*apiv1.ListLimitsResponse, error) {
-	return answer(&apiv1.ListLimitsResponse{Limits: []*apiv1.LimitStatus{{Limit: &apiv1.Limit{Scope: "QUEUE", Name: evil, N: 3}}}})
+	return answer(&apiv1.ListLimitsResponse{Limits: []*apiv1.LimitStatus{{Full: true, Limit: &apiv1.Limit{Scope: "QUEUE", Name: evil, N: 3}}}})
 }
 
 func (n *node) ListTokens(context.Context, *apiv1.ListTokensRequest) (*apiv1.ListTokensResponse, error) {
@@ -252,20 +223,8 @@ func (n *node) ListNamespaces(context.Context, *apiv1.ListNamespacesRequest) (*a
 	}})
 }
 
-func (n *node) SetNamespace(_ context.Context, r *apiv1.SetNamespaceRequest) (*apiv1.SetNamespaceResponse, error) {
-	q := r.GetQuota()
-	n.done = append(n.done, fmt.Sprintf("%s %d jobs %d bytes %d/%d %d slots", r.GetName(), q.GetJobs(),
-		q.GetBytes(), q.GetRate().GetN(), q.GetRate().GetPeriodMs(), q.GetSlots()))
-	return answer(&apiv1.SetNamespaceResponse{})
-}
-
 func (n *node) ListAudit(context.Context, *apiv1.ListAuditRequest) (*apiv1.ListAuditResponse, error) {
 	return answer(&apiv1.ListAuditResponse{Deeds: []*apiv1.Deed{{Who: evil, From: evil, Call: evil, What: evil}}, NextPageToken: "7.0"})
-}
-
-func (n *node) CreateToken(_ context.Context, r *apiv1.CreateTokenRequest) (*apiv1.CreateTokenResponse, error) {
-	n.done = append(n.done, fmt.Sprintf("%s %s %v %v %x", r.GetName(), r.GetRole(), r.GetNamespaces(), r.GetQueues(), r.GetSha256()))
-	return answer(&apiv1.CreateTokenResponse{})
 }
 
 func (n *node) SubmitJobs(_ context.Context, r *apiv1.SubmitJobsRequest) (*apiv1.SubmitJobsResponse, error) {
@@ -439,63 +398,6 @@ func TestActions_TakeTheTokenOfThePage(t *testing.T) {
 	}
 }
 
-// A new token's secret appears only in the response to the form, not in a URL or on a reloaded
-// page.
-func TestActions_ATokenIsShownOnce(t *testing.T) {
-	n, at := serve(t)
-	_, body := get(t, at+"tokens")
-	res, err := client.PostForm(at+"do", url.Values{
-		"token": {token.FindStringSubmatch(body)[1]}, "do": {"token.create"}, "name": {"mailer"}, "role": {"work"},
-		"namespaces": {"eu, us"}, "queues": {"mail"}, "back": {"tokens"},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer res.Body.Close()
-	page, err := io.ReadAll(res.Body)
-	secret := regexp.MustCompile(`<pre>(ff_\w+)</pre>`).FindSubmatch(page)
-	if err != nil || res.StatusCode != http.StatusOK || res.Header.Get("Cache-Control") != "no-store" || secret == nil {
-		t.Fatalf("%d, %v\n%s", res.StatusCode, err, page)
-	}
-	if want := fmt.Sprintf("mailer work [eu us] [mail] %x", sha256.Sum256(secret[1])); len(n.done) != 1 || n.done[0] != want {
-		t.Errorf("the node was told %v, want %s", n.done, want)
-	}
-}
-
-func TestWebhooks_AreSetByForms(t *testing.T) {
-	n, at := serve(t)
-	secret := regexp.MustCompile(`<pre>whsec_[^<]+</pre>`)
-	for _, c := range []struct {
-		form   url.Values
-		want   string
-		secret bool
-	}{
-		{url.Values{
-			"do": {"endpoint.set"}, "name": {"crm"}, "url": {"https://crm.example/"},
-			"event": {"job.failure", "task.dead"}, "workflows": {"mail, report"},
-		},
-			`crm at https://crm.example/ gets ["job.failure" "task.dead"] of ["mail" "report"], 1 secrets, rotate false`, true},
-		{
-			url.Values{"do": {"endpoint.set"}, "name": {evil}, "url": {"https://crm.example/"}},
-			evil + ` at https://crm.example/ gets [] of [], 0 secrets, rotate false`, false,
-		},
-		{
-			url.Values{"do": {"endpoint.set"}, "name": {evil}, "url": {"https://crm.example/"}, "rotate": {"true"}},
-			evil + ` at https://crm.example/ gets [] of [], 1 secrets, rotate true`, true,
-		},
-		{
-			url.Values{"do": {"source.set"}, "name": {"shop"}, "task": {"paid"}, "scheme": {"stripe"},
-				"secret": {"whsec_x"}, "events": {"charge.paid"}}, `"task":"paid"`, false,
-		},
-	} {
-		n.done = nil
-		status, _, body := submit(t, at, "webhooks", c.form)
-		if len(n.done) != 1 || !strings.Contains(n.done[0], c.want) || secret.MatchString(body) != c.secret || (status == http.StatusSeeOther) == c.secret {
-			t.Errorf("%v: %d, the node was told %q\n%s", c.form, status, n.done, body)
-		}
-	}
-}
-
 // A destructive action says how many jobs it affects.
 func TestActions_AskFirst(t *testing.T) {
 	_, at := serve(t)
@@ -545,9 +447,7 @@ func TestActions_HaveTheirControls(t *testing.T) {
 		for _, found := range control.FindAllSubmatch(text, -1) {
 			do := string(found[1])
 			seen[do] = true
-			if actions[do] == nil && do != "jobs.all" && do != "job.again" &&
-				do != "job.like" && rerunButtons[do] == "" &&
-				do != "link.create" && do != "decoder.set" && do != "token.create" && do != "endpoint.set" {
+			if _, ok := actions[do]; !ok && rerunButtons[do] == "" {
 				t.Errorf("%s has a button for %s, and there is no such action", name, do)
 			}
 		}
@@ -588,46 +488,6 @@ func TestSearch_SaysHowFarItCame(t *testing.T) {
 	for text, want := range map[string]string{"part": "Searched 12500 jobs, back to those created", "gone": "Searched all 1000000 jobs"} {
 		if _, body := get(t, at+"jobs?text="+text); !strings.Contains(body, want) {
 			t.Errorf("%s: %s", text, body)
-		}
-	}
-}
-
-func TestForms_SayWhatTheyCannotRead(t *testing.T) {
-	n, at := serve(t)
-	for _, c := range []struct {
-		page, want string
-		form       url.Values
-	}{
-		{
-			"limits", "QUEUE mail RATE 5 in 60000",
-			url.Values{"do": {"limit.set"}, "scope": {"QUEUE"}, "name": {"mail"}, "kind": {"RATE"}, "n": {"5"},
-				"period": {"1m"}},
-		},
-		{
-			"limits", "TASK mail WINDOW 1 in 1299600000",
-			url.Values{"do": {"limit.set"}, "scope": {"TASK"}, "name": {"mail"}, "kind": {"WINDOW"}, "n": {"1"},
-				"period": {"2w1d1h"}},
-		},
-		{"limits", "“a” is not a number", url.Values{"do": {"limit.set"}, "name": {"mail"}, "n": {"a"}}},
-		{"schedule?name=nightly", "nightly every 7200000 cron  graph kept", url.Values{"do": {"schedule.set"}, "name": {"nightly"}, "every": {"2h"}}},
-		{"schedule?name=nightly", "“soon” is not a duration", url.Values{"do": {"schedule.set"}, "name": {"nightly"}, "every": {"soon"}}},
-		{"schedule?name=nightly", "“soon” is not a valid time", url.Values{"do": {"schedule.backfill"}, "name": {"nightly"}, "from": {"soon"}}},
-		{
-			"namespaces", "eu 5 jobs 2000000 bytes 0/1000 7 slots",
-			url.Values{"do": {"namespace.set"}, "name": {"eu"}, "jobs": {"5"}, "megabytes": {"2"}, "slots": {"7"}},
-		},
-		{"job?id=" + id, "decided to " + id + ": [1]", url.Values{"do": {"job.signal"}, "name": {id}, "signal": {"decided"}, "input": {" [1] "}}},
-		{"job?id=" + id, "the input is not JSON", url.Values{"do": {"job.signal"}, "name": {id}, "signal": {"decided"}, "input": {"yes"}}},
-		{"queue?name=mail", "“3x” is not a duration", url.Values{"do": {"queue.set"}, "name": {"mail"}, "ageing": {"3x"}}},
-	} {
-		n.done = nil
-		status, _, body := submit(t, at, c.page, c.form)
-		if status == http.StatusSeeOther {
-			body = strings.Join(n.done, "\n")
-		}
-		if body = strings.ReplaceAll(strings.ReplaceAll(body, "&#34;", `"`), `\"`, ""); !strings.Contains(body,
-			strings.NewReplacer("“", `"`, "”", `"`).Replace(c.want)) {
-			t.Errorf("%v: %d %s", c.form, status, body)
 		}
 	}
 }
@@ -863,19 +723,6 @@ func TestLinks_AreOfThePlaceWhereTheBrowserIs(t *testing.T) {
 		r.Header.Set("Referer", c.referer)
 		if got := externalURL(r); got != c.want {
 			t.Errorf("%s: %s, want %s", c.referer, got, c.want)
-		}
-	}
-}
-
-func TestLinks_SayWhatCanBeAnswered(t *testing.T) {
-	got, err := answersField(url.Values{"answers": {"Yes={\"by\":\"a=b\"}\r\n\r\n No \n"}})
-	if err != nil || len(got) != 2 || got[0].GetLabel() != "Yes" || string(got[0].GetValue()) != `{"by":"a=b"}` ||
-		got[1].GetLabel() != "No" || string(got[1].GetValue()) != "null" {
-		t.Errorf("%v %v", got, err)
-	}
-	for _, text := range []string{"", " \n", "Yes=maybe"} {
-		if got, err := answersField(url.Values{"answers": {text}}); err == nil {
-			t.Errorf("%q: %v", text, got)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"net/url"
@@ -42,17 +43,20 @@ func decoderURL(text string) (*url.URL, error) {
 }
 
 // setDecoder stores the decoder's URL in the cookie, or deletes the cookie if the field is empty.
-func (d *dashboard) setDecoder(w http.ResponseWriter, r *http.Request) {
-	text := r.PostForm.Get("decoder")
-	c := &http.Cookie{Name: decoderCookie, MaxAge: 365 * 24 * 3600, HttpOnly: true, SameSite: http.SameSiteLaxMode}
-	if strings.TrimSpace(text) == "" {
-		c.MaxAge = -1
-	} else if u, err := decoderURL(text); err != nil {
-		d.refuse(w, r, http.StatusConflict, err.Error())
-		return
-	} else {
-		c.Value = url.QueryEscape(u.String())
-	}
-	http.SetCookie(w, c)
-	redirect(w, d.back(r.PostForm.Get("back")), http.StatusSeeOther)
+func setDecoder(_ context.Context, f *form) (saver, error) {
+	f.Notes = []string{"Your browser can send encoded values to a decoder that you run. The nodes never see the result."}
+	text := f.param("current")
+	bind(f, "decoder", "Decoder URL", &text, line("http://127.0.0.1:8700/"))
+	return func(context.Context) error {
+		c := &http.Cookie{Name: decoderCookie, MaxAge: -1, HttpOnly: true, SameSite: http.SameSiteLaxMode}
+		if text != "" {
+			u, err := decoderURL(text)
+			if err != nil {
+				return err
+			}
+			c.Value, c.MaxAge = url.QueryEscape(u.String()), 365*24*3600
+		}
+		http.SetCookie(f.w, c)
+		return nil
+	}, nil
 }

@@ -4,7 +4,7 @@
 // updates from a server-sent event stream. Pages link to each other with relative URLs and keep all
 // their state in the query, so a link can be shared, and a proxy may serve them under any prefix.
 //
-// dashboard.go lists the pages and routes, actions.go lists what their buttons do, and live.go
-// streams the updates. Most other files load the data of one page or a group of pages. A new page
-// needs a view function, a template in pages/, and a line in dashboard.go.
+// dashboard.go lists the pages and routes, actions.go lists what their buttons do, forms.go shows and
+// receives their forms, and live.go streams the updates. Most other files load the data of a group
+// of pages. A new page needs a view function, a template in pages/, and a line in dashboard.go.
 package dashboard

@@ -47,12 +47,6 @@ var functions = template.FuncMap{
 	// data to show.
 	"section": func(f *frame, v any) map[string]any { return map[string]any{"Frame": f, "View": v} },
 	"num":     func(n *int64) int64 { return *n },
-	"every": func(ms int64) string {
-		if ms == 0 {
-			return ""
-		}
-		return (time.Duration(ms) * time.Millisecond).String()
-	},
 	"callbacks": func(b *apiv1.Batch) []string {
 		return slices.DeleteFunc([]string{b.GetSuccessJob(), b.GetCompleteJob(), b.GetDeathJob()}, func(id string) bool { return id == "" })
 	},
@@ -93,38 +87,21 @@ var functions = template.FuncMap{
 		return strings.Join(names[:min(len(names), 20)], ", ")
 	},
 	"size":      humanize.Bytes,
-	"megabytes": func(n uint64) uint64 { return (n + 999_999) / 1_000_000 },
-	"persecond": func(r *apiv1.SubmitRate) uint64 { return max(1, r.GetN()*1000/uint64(max(1, r.GetPeriodMs()))) },
-	"quota":     func(any) *apiv1.Quota { return nil }, // for a namespace without one
-	"missed": func() [][2]string {
-		return [][2]string{{"FIRE_ONCE", "run once"}, {"FIRE_ALL", "run all"}, {"SKIP", "skip"}}
-	},
-	"overlaps": func() [][2]string {
-		return [][2]string{{"SKIP", "skip"}, {"ALLOW", "run concurrently"}, {"QUEUE_ONE", "wait for it to finish"}, {"CANCEL_OLD", "cancel it"}}
-	},
-	"join":    func(names []string) string { return strings.Join(names, ", ") },
-	"link":    address,
-	"has":     slices.Contains[[]string],
-	"schemes": func() []string { return webhookSchemes },
-	"events":  func() []string { return webhookEvents },
-	// ahead returns the steps that have not started.
-	"ahead": func(steps []*apiv1.StepStatus) (ahead []*apiv1.StepStatus) {
-		for _, s := range steps {
-			if s.GetState() == "BLOCKED" || s.GetState() == "SCHEDULED" {
-				ahead = append(ahead, s)
-			}
-		}
-		return ahead
-	},
-	// button builds the argument of the form template. fields are extra pairs of name and value.
+	"join":      func(names []string) string { return strings.Join(names, ", ") },
+	"link":      address,
+	"retention": describeRetention,
+	"ahead":     stepsAhead,
+	// button builds the argument of the template button. fields are extra pairs of name and value.
 	"button": func(f *frame, do, name, text, ask string, fields ...any) map[string]any {
-		more := map[string]any{}
-		for i := 0; i+1 < len(fields); i += 2 {
-			more[fmt.Sprint(fields[i])] = fields[i+1]
+		more := url.Values{"do": {do}, "name": {name}, "namespace": {f.Namespace}, "back": {f.Back}}
+		for pair := range slices.Chunk(fields, 2) {
+			more.Set(fmt.Sprint(pair[0]), fmt.Sprint(pair[1]))
 		}
-		return map[string]any{
-			"Frame": f, "Do": do, "Name": name, "Text": text, "Ask": ask, "Fields": more, "Cancels": cancelLabels[do],
+		b := map[string]any{"Frame": f, "Do": do, "Text": text, "Ask": ask, "Fields": more, "Cancels": cancelLabels[do]}
+		if actions[do].edit != nil {
+			b["Href"] = "form?" + more.Encode()
 		}
+		return b
 	},
 }
 

@@ -94,3 +94,5 @@ func editedInput(form url.Values) (*apiv1.Value, error) {
 	}
 	return &apiv1.Value{Inline: input}, nil
 }
+
+func inputField(form url.Values) ([]byte, error) { return parseJSON(form.Get("input")) }

@@ -1,7 +1,6 @@
 package dashboard
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -44,18 +43,8 @@ func (d *dashboard) checkInput(ctx context.Context, form url.Values) error {
 	switch form.Get("do") {
 	case "task.run", "workflow.run":
 		return checker.Check(statusview.TypedInput{Namespace: ns, Name: name, Input: input.Inline})
-	case "job.change", "job.retry", "job.fork", "job.again", "job.like":
+	case "job.retry", "job.fork", "job.again", "job.like":
 		return checker.CheckCorrection(ns, name, form.Get("step"), input.Inline)
-	case "schedule.set":
-		s := &apiv1.Schedule{Namespace: ns, Workflow: cmp.Or(form.Get("workflow"), strings.TrimSpace(form.Get("task")))}
-		if s.Workflow == "" {
-			stored, err := call(ctx, d.api.GetSchedule, &apiv1.GetScheduleRequest{Namespace: ns, Name: name})
-			if err != nil {
-				return err
-			}
-			s = stored.GetSchedule().GetSchedule()
-		}
-		return checker.Check(statusview.ScheduleInput(s, input.Inline))
 	}
 	return nil
 }

@@ -33,7 +33,6 @@ type jobView struct {
 
 	Selection  *selection
 	Values     jobValues
-	Input      inputBox // for the form that changes it
 	Shown      []*apiv1.Shown
 	Streams    []*streamView
 	MapReduces []*mapReduceView
@@ -81,17 +80,13 @@ func (d *dashboard) job(ctx context.Context, q url.Values, state *pageState) (an
 			v.Reasons = slices.DeleteFunc(v.Reasons, func(r *apiv1.Reason) bool { return r.GetJob() == "" })
 		}
 		v.Waits = d.waits(ctx, j)
-		v.Tree.AwaitedSignals(func(name string, wait *apiv1.JournalEntry) {
-			one := signalWait{Signal: name, SinceMs: wait.GetStartedMs(), UntilMs: wait.GetDueMs()}
+		v.Tree.AwaitedSignals(func(name string, step *apiv1.StepStatus, wait *apiv1.JournalEntry) {
+			one := signalWait{Signal: name, ID: step.GetWait(), SinceMs: wait.GetStartedMs(), UntilMs: wait.GetDueMs()}
 			v.Waits = firstOf(append(v.Waits, one), maxSignalWaits).Rows
 		})
-		d.fillSignalForms(ctx, j, v.Waits)
 	}
 	d.loadTab(ctx, v)
 	v.Values = d.jobValues(ctx, j)
-	if j.GetFinishedMs() == 0 {
-		v.Input = inputBoxOf(j, v.Values.Input)
-	}
 	v.Selection = d.selection(ctx, v, state)
 	shown, err := call(ctx, d.api.ListShown, &apiv1.ListShownRequest{Id: j.GetId(), Namespace: at.Namespace, Consistency: stale})
 	if err == nil { // optional, too

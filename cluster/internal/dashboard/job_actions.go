@@ -1,26 +1,69 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"math"
 	"net/url"
-	"strings"
+	"slices"
 
+	"github.com/fanfold/fanfold/cluster/internal/jobdetail"
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// changeInput replaces the input of a job, or of one of its waiting tasks.
-func changeInput(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	input, err := inputField(form)
-	if err == nil {
-		_, err = call(ctx, api.ChangeInput, &apiv1.ChangeInputRequest{
-			Id: form.Get("name"), Namespace: form.Get("namespace"), Step: form.Get("step"),
-			Input: &apiv1.Value{Inline: input},
-		})
+// job reads the form's job from the leader.
+func (f *form) job(ctx context.Context) (*apiv1.JobStatus, error) {
+	res, err := call(ctx, f.api.GetJob, &apiv1.GetJobRequest{Id: f.name, Namespace: f.namespace})
+	return res.GetJob(), err
+}
+
+// saving returns the saver that makes one call.
+func saving[Q, R any](method func(context.Context, *Q) (*R, error), q *Q) saver {
+	return func(ctx context.Context) error {
+		_, err := method(ctx, q)
+		return err
 	}
-	return "", err
+}
+
+// changeInput replaces the input of a job, or of one of its waiting tasks.
+func changeInput(ctx context.Context, f *form) (saver, error) {
+	j, err := f.job(ctx)
+	if err != nil {
+		return nil, err
+	}
+	q := &apiv1.ChangeInputRequest{
+		Id: f.name, Namespace: f.namespace, Step: f.param("step"), Input: new(apiv1.Value), Answers: answersOf(f.sent),
+	}
+	offer := func(title, step string) {
+		href := address("form", "do", f.Do, "name", f.name, "namespace", f.namespace, "back", f.Back, "step", step)
+		f.Tabs = append(f.Tabs, tab{Title: title, Href: href, Here: step == q.Step})
+	}
+	offer("the whole job", "")
+	box := f.readInputBox(ctx, j)
+	for i, s := range firstOf(j.GetSteps(), maxFormSteps).Rows {
+		if s.GetKind() == "task" && slices.Contains([]string{"BLOCKED", "SCHEDULED", "PENDING", "RETRY"}, s.GetState()) {
+			offer("step "+s.GetName()+" only", s.GetName())
+		}
+		if s.GetName() == q.Step {
+			what := &apiv1.ReadValueRequest_Task{Task: &apiv1.Task{Step: uint32(i)}}
+			doc, _ := f.read(ctx, &apiv1.ReadValueRequest{Id: f.name, Namespace: f.namespace, What: what}, maxInputBytes)
+			box = inputBoxOf(nil, doc)
+		}
+	}
+	f.edits("")
+	f.Notes = []string{cmp.Or(box.Missing, "Tasks that start from now on get the new input.")}
+	q.Input.Inline = []byte(box.Text)
+	in := bind(f, "input", "Input (JSON)", &q.Input.Inline, document)
+	if in.Required = true; in.isChanged {
+		f.doubt(in, f.inputChecker(ctx).CheckCorrection(f.namespace, f.name, q.Step, q.Input.Inline))
+	}
+	if adviser, ok := f.api.(jobdetail.Adviser); ok {
+		asked, _ := adviser.ChangeQuestions(ctx, q) // the change is refused without their answers
+		f.Questions = questionsOf(asked, f.sent)
+	}
+	return saving(f.api.ChangeInput, q), nil
 }
 
 func retryJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
@@ -63,56 +106,98 @@ func forkJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Valu
 	return address("job", "id", res.GetId(), "namespace", q.Namespace), nil
 }
 
+// stepsAhead returns the names of the steps that have not started.
+func stepsAhead(steps []*apiv1.StepStatus) (ahead []string) {
+	for _, s := range firstOf(steps, maxFormSteps).Rows {
+		if s.GetState() == "BLOCKED" || s.GetState() == "SCHEDULED" {
+			ahead = append(ahead, s.GetName())
+		}
+	}
+	return ahead
+}
+
+// holdJob sets a breakpoint.
+func holdJob(ctx context.Context, f *form) (saver, error) {
+	j, err := f.job(ctx)
+	q := &apiv1.PauseJobRequest{Id: f.name, Namespace: f.namespace, Reason: actionReason}
+	bind(f, "before", "Pause before step", &q.Before, oneOf(stepsAhead(j.GetSteps())...)).Required = true
+	return saving(f.api.PauseJob, q), err
+}
+
 // bindJob pins a job's tasks to workers of one version.
-func bindJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	_, err := call(ctx, api.BindJob, &apiv1.BindJobRequest{Id: form.Get("name"), Namespace: form.Get("namespace"), Version: strings.TrimSpace(form.Get("to"))})
-	return "", err
+func bindJob(ctx context.Context, f *form) (saver, error) {
+	j, err := f.job(ctx)
+	f.edits("")
+	q := &apiv1.BindJobRequest{Id: f.name, Namespace: f.namespace, Version: j.GetVersion()}
+	bind(f, "version", "From now on, only workers of this version run its tasks", &q.Version, line("any"))
+	return saving(f.api.BindJob, q), err
 }
 
 // rollJobs moves the jobs that are pinned to one version to another.
-func rollJobs(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	q := &apiv1.RollJobsRequest{Namespace: form.Get("namespace"), Workflow: form.Get("name"), From: form.Get("from"), To: strings.TrimSpace(form.Get("to"))}
-	for {
-		res, err := call(ctx, api.RollJobs, q)
-		if err != nil || res.GetNextPageToken() == "" {
-			return "", err
+func rollJobs(_ context.Context, f *form) (saver, error) {
+	q := &apiv1.RollJobsRequest{Namespace: f.namespace, Workflow: f.name, From: f.param("from"), To: f.param("from")}
+	f.edits("")
+	bind(f, "version", "Version of the unfinished jobs that now run on "+cmp.Or(q.From, "any"), &q.To, line("any"))
+	return func(ctx context.Context) error {
+		for {
+			res, err := call(ctx, f.api.RollJobs, q)
+			if q.PageToken = res.GetNextPageToken(); q.PageToken == "" {
+				return err
+			}
 		}
-		q.PageToken = res.GetNextPageToken()
-	}
+	}, nil
 }
 
-// setMap changes the settings of a map step. Empty fields are left unchanged.
-func setMap(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	q := &apiv1.SetMapRequest{Id: form.Get("name"), Namespace: form.Get("namespace"), Step: form.Get("step")}
-	parallel, err := numberField(form, "parallel")
-	if err != nil {
-		return "", err
+// setMap changes the settings of a map step.
+func setMap(ctx context.Context, f *form) (saver, error) {
+	j, err := f.job(ctx)
+	q := &apiv1.SetMapRequest{Id: f.name, Namespace: f.namespace, Step: f.param("step")}
+	at := slices.IndexFunc(j.GetSteps(), func(s *apiv1.StepStatus) bool { return s.GetName() == q.Step })
+	if at < 0 {
+		return nil, cmp.Or(err, notFound("the job has no such step"))
 	}
-	tolerate, err := numberField(form, "tolerate")
-	if err != nil {
-		return "", err
+	f.edits("")
+	f.Notes = []string{"Running items of step " + q.Step + " are not interrupted."}
+	s := j.GetSteps()[at]
+	if bind(f, "parallel", "Maximum parallel items", &s.MaxParallel, number[uint32]("")).isChanged {
+		q.MaxParallel = &s.MaxParallel
 	}
-	if strings.TrimSpace(form.Get("parallel")) != "" {
-		q.MaxParallel = new(uint32(min(parallel, math.MaxUint32)))
+	if bind(f, "tolerate", "Tolerated failures", &s.Tolerate, number[uint64]("0")).isChanged {
+		q.Tolerate = &s.Tolerate
 	}
-	if strings.TrimSpace(form.Get("tolerate")) != "" {
-		q.Tolerate = &tolerate
-	}
-	_, err = call(ctx, api.SetMap, q)
-	return "", err
+	return saving(f.api.SetMap, q), nil
 }
 
 // moveJob changes the start time of a scheduled job.
-func moveJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	at, err := timeValue(form, "at")
-	if err == nil && at == 0 {
-		err = errors.New("a start time is required")
-	}
+func moveJob(ctx context.Context, f *form) (saver, error) {
+	j, err := f.job(ctx)
+	f.edits("")
+	q := &apiv1.StartJobRequest{Id: f.name, Namespace: f.namespace, NotBeforeMs: j.GetStartsMs()}
+	bind(f, "at", "Start time (UTC)", &q.NotBeforeMs, instant).Required = true
+	return saving(f.api.StartJob, q), err
+}
+
+// oneTask returns the encoded graph of a job with a single task.
+func oneTask(task, queue string) ([]byte, error) {
+	b := dag.NewBuilder(task)
+	b.Output(b.Task(task, dag.Step{Task: task, Input: dag.Input(), Options: dag.Options{Queue: queue}}))
+	graph, err := b.Build()
 	if err != nil {
-		return "", err
+		return nil, wording.Error(err)
 	}
-	_, err = call(ctx, api.StartJob, &apiv1.StartJobRequest{Id: form.Get("name"), Namespace: form.Get("namespace"), NotBeforeMs: at})
-	return "", err
+	return dag.Encode(graph), nil
+}
+
+// bindTask adds the fields of a graph that oneTask has built, or of none yet.
+func bindTask(f *form, graph *[]byte, task, queue string) {
+	in := bind(f, "task", "Task", &task, line(""))
+	in.Required = true
+	if bind(f, "queue", "Queue", &queue, line("default")).isChanged || in.isChanged {
+		var err error
+		if *graph, err = oneTask(task, queue); err != nil {
+			in.Error = err.Error()
+		}
+	}
 }
 
 // runTask submits a job of one task.

@@ -23,7 +23,7 @@ func (functionNode) GetJob(context.Context, *apiv1.GetJobRequest) (*apiv1.GetJob
 	return answer(&apiv1.GetJobResponse{Job: &apiv1.JobStatus{
 		Id: id, Workflow: "agent", State: "RUNNING", CreatedMs: 1,
 		Unique: &apiv1.UniqueStatus{Unique: &apiv1.Unique{Key: evil}, WaitsFor: "holder", Ahead: 2},
-		Steps:  []*apiv1.StepStatus{{Name: "agent", Kind: "task", Function: true, State: "WAITING"}},
+		Steps:  []*apiv1.StepStatus{{Name: "agent", Kind: "task", Function: true, State: "WAITING", Wait: 1}},
 	}})
 }
 

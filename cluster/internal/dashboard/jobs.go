@@ -117,7 +117,7 @@ func (d *dashboard) jobs(ctx context.Context, q url.Values, state *pageState) (a
 		if len(v.Jobs) > 0 && !v.HasWords() && bulks[do].offeredFor(v.filter) {
 			v.Bulks = append(v.Bulks, do)
 		}
-		if bulks[do].each != nil && slices.ContainsFunc(v.Jobs, bulks[do].appliesTo) {
+		if do != "rewind" && slices.ContainsFunc(v.Jobs, bulks[do].appliesTo) {
 			v.Selected = append(v.Selected, do)
 		}
 	}

@@ -1,15 +1,14 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/cluster/statusview"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 // limitRow is a limit, and the throttled jobs of its queue or task.
@@ -33,7 +32,8 @@ func (d *dashboard) limitRows(ctx context.Context, namespace string, wanted func
 		}
 		row := limitRow{LimitStatus: l}
 		scope, name := l.GetLimit().GetScope(), l.GetLimit().GetName()
-		if field := map[string]string{"QUEUE": "queue", "TASK": "task"}[scope]; field != "" {
+		mayHoldBack := l.GetFull() || l.GetPartitions() > 0
+		if field := map[string]string{"QUEUE": "queue", "TASK": "task"}[scope]; field != "" && mayHoldBack {
 			if counts[scope] == nil {
 				if counts[scope], err = d.counts(ctx, filter{Namespace: namespace}, scope); err != nil {
 					return nil, err
@@ -63,33 +63,69 @@ func (d *dashboard) limits(ctx context.Context, q url.Values, state *pageState) 
 	return first(rows), err
 }
 
-// limitOf parses the limit in a form: its identity and, for a new limit, its values.
-func limitOf(form url.Values) (*apiv1.Limit, error) {
-	n, err := numberField(form, "n")
-	period, periodErr := durationField(form, "period")
-	burst, burstErr := numberField(form, "burst")
-	return &apiv1.Limit{Namespace: form.Get("namespace"), Scope: form.Get("scope"), Name: strings.TrimSpace(form.Get("name")), Kind: form.Get("kind"),
-		Partition:    form.Get("partition"),
-		PerPartition: form.Get("per_partition") == "true", N: n, PeriodMs: period, Burst: burst}, errors.Join(err, periodErr, burstErr)
+// limitOf returns the identity of a limit, from a function that reads a form.
+func limitOf(get func(string) string) *apiv1.Limit {
+	return &apiv1.Limit{
+		Namespace: get("namespace"), Scope: get("scope"), Name: get("name"), Kind: get("kind"),
+		Partition: get("partition"), PerPartition: get("per_partition") == "true",
+	}
 }
 
-func setLimit(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	l, err := limitOf(form)
-	if err != nil {
-		return "", err
-	}
-	if l.GetKind() == "CONCURRENCY" {
-		l.PeriodMs, l.Burst = 0, 0
-	}
-	_, err = call(ctx, api.SetLimit, &apiv1.SetLimitRequest{Limit: l})
-	return "", err
+func bindLimit(f *form, l *apiv1.Limit) {
+	bind(f, "n", "At most", &l.N, number[uint64]("")).Required = true
+	bind(f, "period", "Period of a rate or a window, such as 1m", &l.PeriodMs, duration(""))
+	bind(f, "burst", "Burst of a rate", &l.Burst, number[uint64]("1"))
 }
 
-func deleteLimit(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	l, err := limitOf(form)
-	if err != nil {
-		return "", err
+func createLimit(ctx context.Context, f *form) (saver, error) {
+	l := &apiv1.Limit{Namespace: f.namespace, Scope: "QUEUE"}
+	bind(f, "scope", "Scope", &l.Scope, choice("QUEUE", "queue", "TASK", "task"))
+	bind(f, "name", "Name of the queue or task", &l.Name, line("")).Required = true
+	bind(f, "kind", "Kind", &l.Kind, choice("CONCURRENCY", "concurrency: at a time",
+		"RATE", "rate: per period, evenly spaced", "WINDOW", "window: in any sliding period")).Required = true
+	bindLimit(f, l)
+	bind(f, "per_partition", "For each fairness key", &l.PerPartition, checkbox)
+	known, err := call(ctx, f.api.ListLimits, &apiv1.ListLimitsRequest{Namespace: f.namespace})
+	for _, status := range known.GetLimits() {
+		other := status.GetLimit()
+		if other.Scope == l.Scope && other.Name == l.Name && (other.Kind != l.Kind || other.PerPartition != l.PerPartition) {
+			f.Warnings = append(f.Warnings, "The limit of "+describeLimit(other)+" stays, and both apply.")
+		}
 	}
-	_, err = call(ctx, api.DeleteLimit, &apiv1.DeleteLimitRequest{Limit: l})
+	if l.Scope == "QUEUE" && l.Name != "" {
+		name := &apiv1.QueueName{Namespace: f.namespace, Queue: l.Name}
+		if _, err := call(ctx, f.api.GetQueue, &apiv1.GetQueueRequest{Name: name}); err != nil {
+			f.Warnings = append(f.Warnings, "There is no queue "+l.Name+" yet. This limit creates it.")
+		}
+	}
+	return saving(f.api.SetLimit, &apiv1.SetLimitRequest{Limit: l, CreateOnly: true}), err
+}
+
+func setLimit(ctx context.Context, f *form) (saver, error) {
+	known, err := call(ctx, f.api.ListLimits, &apiv1.ListLimitsRequest{Namespace: f.namespace})
+	id := limitOf(f.param)
+	for _, status := range known.GetLimits() {
+		l := status.GetLimit()
+		if l.Scope == id.Scope && l.Name == id.Name && l.Kind == id.Kind && l.PerPartition == id.PerPartition {
+			f.Notes = []string{"This " + strings.ToLower(l.Kind) + " limit now allows " + describeLimit(l) + "."}
+			bindLimit(f, l)
+			q := &apiv1.SetLimitRequest{Limit: l, ExpectedRevision: f.edits(status.GetRevision())}
+			return saving(f.api.SetLimit, q), nil
+		}
+	}
+	return nil, cmp.Or(err, notFound("there is no such limit"))
+}
+
+func pauseTask(_ context.Context, f *form) (saver, error) {
+	l := &apiv1.Limit{Namespace: f.namespace, Scope: "TASK", Kind: "PAUSE"}
+	f.Notes = []string{"Running attempts finish, and other tasks in its queues continue."}
+	bind(f, "name", "Task", &l.Name, line("")).Required = true
+	bind(f, "period", "Duration", &l.PeriodMs, duration("2h")).Required = true
+	bind(f, "partition", "Only for the fairness key", &l.Partition, line("all"))
+	return saving(f.api.SetLimit, &apiv1.SetLimitRequest{Limit: l}), nil
+}
+
+func deleteLimit(ctx context.Context, api handler, form url.Values) (string, error) {
+	_, err := call(ctx, api.DeleteLimit, &apiv1.DeleteLimitRequest{Limit: limitOf(form.Get)})
 	return "", err
 }

@@ -3,7 +3,6 @@ package dashboard
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/url"
 	"slices"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
 	"github.com/fanfold/fanfold/cluster/statusview"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 const (
@@ -223,50 +221,4 @@ func (d *dashboard) queues(ctx context.Context, q url.Values, _ *pageState) (any
 		return nil, err
 	}
 	return first(statusview.FullestQueues(res.GetQueues())), nil
-}
-
-// setQueue changes the queue settings for which the form has a value.
-func setQueue(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	s := new(apiv1.QueueSettings)
-	var problems []error
-	length := func(field string) int64 {
-		ms, err := durationField(form, field)
-		problems = append(problems, err)
-		return ms
-	}
-	count := func(field string) uint64 {
-		n, err := numberField(form, field)
-		problems = append(problems, err)
-		return n
-	}
-	if ms := length("ageing"); ms > 0 {
-		s.AgeingMs = &ms
-	}
-	if form.Get("latency") != "" {
-		s.LatencyTargetMs = new(length("latency"))
-	}
-	switch order := form.Get("order"); order {
-	case "fifo", "started-first":
-		s.StartedFirst = new(order == "started-first")
-	}
-	if form.Get("weight") != "" {
-		s.Weights = map[string]uint32{form.Get("partition"): uint32(min(count("weight"), 1<<31))}
-	}
-	keep := &apiv1.Retention{AgeMs: length("keep_age"), Count: count("keep_count")}
-	switch form.Get("keep") {
-	case "SUCCESS":
-		s.Success = keep
-	case "FAILURE":
-		s.Failure = keep
-	case "CANCELED":
-		s.Canceled = keep
-	}
-	if form.Get("budget") != "" {
-		s.Budget = &apiv1.Budget{Jobs: count("budget")}
-	}
-	if err := errors.Join(problems...); err != nil {
-		return "", err
-	}
-	_, err := call(ctx, api.SetQueue, &apiv1.SetQueueRequest{Name: &apiv1.QueueName{Namespace: form.Get("namespace"), Queue: form.Get("name")}, Settings: s})
-	return "", err
 }

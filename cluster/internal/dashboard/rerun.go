@@ -209,7 +209,7 @@ func (d *dashboard) submitRerun(w http.ResponseWriter, r *http.Request) {
 	}
 	r.URL.RawQuery = q.Encode()
 	f := d.load(r, name, p, &pageState{initial: true})
-	if v, ok := f.View.(*rerunView); ok && actions[form.Get("do")] != nil {
+	if v, ok := f.View.(*rerunView); ok && actions[form.Get("do")].run != nil {
 		if to := d.confirmRerun(r.Context(), v, form); to != "" {
 			redirect(w, to, http.StatusSeeOther)
 			return
@@ -235,7 +235,7 @@ func (d *dashboard) confirmRerun(ctx context.Context, v *rerunView, form url.Val
 		v.Notice = "Nothing has happened yet. Choose an answer for each step, and press the button again."
 		return ""
 	}
-	to, err := actions[form.Get("do")](ctx, d.api, form)
+	to, err := actions[form.Get("do")].run(d, ctx, form)
 	if err != nil {
 		v.Refusal = withoutCommands(errorText(err))
 		return ""

@@ -80,7 +80,8 @@ func confirmation(t *testing.T, address string, want ...string) url.Values {
 	for _, m := range planRow.FindAllStringSubmatch(body, -1) {
 		rows = append(rows, html.UnescapeString(strings.Join(m[1:], "|")))
 	}
-	if status != http.StatusOK || !slices.Equal(rows, want) || strings.Contains(body, "<script") {
+	if status != http.StatusOK || !slices.Equal(rows, want) || strings.Contains(body, "<script>") ||
+		strings.Contains(body, "live.js") {
 		t.Fatalf("status %d, plan %q, want %q\n%s", status, rows, want, body)
 	}
 	return formOf(body)

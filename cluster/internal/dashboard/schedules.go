@@ -1,15 +1,16 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/url"
-	"strings"
 	"time"
 
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/cluster/statusview"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 type schedulesView struct {
@@ -30,7 +31,6 @@ func (d *dashboard) schedules(ctx context.Context, q url.Values, _ *pageState) (
 type scheduleView struct {
 	*apiv1.ScheduleStatus
 	Ticks []*apiv1.PreviewTick
-	Input string
 	Runs  []*apiv1.Tick
 	Older string // the address of the next page of runs; "" if there is none
 	Paged bool   // Runs are the retained jobs, instead of the last ten runs
@@ -40,15 +40,20 @@ func (v *scheduleView) heading() string { return v.GetSchedule().GetName() }
 
 func (d *dashboard) schedule(ctx context.Context, q url.Values, state *pageState) (any, error) {
 	defer state.timed()()
-	res, err := call(ctx, d.api.GetSchedule, &apiv1.GetScheduleRequest{Namespace: q.Get("namespace"), Name: q.Get("name"), Consistency: stale})
+	request := &apiv1.GetScheduleRequest{Namespace: q.Get("namespace"), Name: q.Get("name"), Consistency: stale}
+	res, err := call(ctx, d.api.GetSchedule, request)
+	if connect.CodeOf(err) == connect.CodeNotFound { // only the leader may have a new one
+		request.Consistency = apiv1.Consistency_CONSISTENCY_LINEARIZABLE
+		res, err = call(ctx, d.api.GetSchedule, request)
+	}
 	if err != nil {
 		return nil, err
 	}
-	v := &scheduleView{ScheduleStatus: res.GetSchedule(), Input: string(res.GetSchedule().GetSchedule().GetInput().GetInline())}
+	v := &scheduleView{ScheduleStatus: res.GetSchedule()}
 	next, err := call(ctx, d.api.PreviewSchedule, &apiv1.PreviewScheduleRequest{
 		What: &apiv1.PreviewScheduleRequest_Name{Name: q.Get("name")}, Namespace: q.Get("namespace"), Count: 5,
 	})
-	if err == nil { // without a leader, the page omits the preview
+	if err == nil && !v.GetSchedule().GetPaused() { // without a leader, the page omits the preview
 		v.Ticks = next.GetTicks()
 	}
 	if q.Get("runs") == "all" {
@@ -101,77 +106,87 @@ func runOf(j *apiv1.JobStatus) *apiv1.Tick {
 	return run
 }
 
-// setSchedule creates a schedule, or changes the times and input of an existing one.
-func setSchedule(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	ns, name := form.Get("namespace"), strings.TrimSpace(form.Get("name"))
-	s := &apiv1.Schedule{Namespace: ns, Name: name, Input: &apiv1.Value{Inline: []byte("null")}}
-	if s.Workflow = form.Get("workflow"); s.Workflow == "" && form.Get("task") == "" {
-		stored, err := call(ctx, api.GetSchedule, &apiv1.GetScheduleRequest{Namespace: ns, Name: name})
-		if err != nil {
-			return "", err
-		}
-		s = stored.GetSchedule().GetSchedule()
-	} else if s.Workflow == "" {
-		graph, err := oneTask(strings.TrimSpace(form.Get("task")), form.Get("queue"))
-		if err != nil {
-			return "", err
-		}
-		s.Graph = graph
+// createSchedule schedules the workflow that its link names, or else a task.
+func createSchedule(ctx context.Context, f *form) (saver, error) {
+	s := &apiv1.Schedule{
+		Namespace: f.namespace, Workflow: f.param("workflow"), Input: new(apiv1.Value),
+		Missed: "FIRE_ONCE", Overlap: "SKIP",
 	}
-	every, err := durationField(form, "every")
+	bind(f, "name", "Name", &s.Name, line("")).Required = true
+	if s.Workflow == "" {
+		bindTask(f, &s.Graph, "", "")
+	} else {
+		f.Notes = []string{"Each run starts the workflow " + s.Workflow + "."}
+		res, _ := call(ctx, f.api.GetWorkflow, &apiv1.GetWorkflowRequest{Namespace: f.namespace, Name: s.Workflow})
+		s.Input.Inline = []byte(res.GetWorkflow().GetExample())
+	}
+	return bindSchedule(ctx, f, &apiv1.SetScheduleRequest{Schedule: s, CreateOnly: true}), nil
+}
+
+func setSchedule(ctx context.Context, f *form) (saver, error) {
+	res, err := call(ctx, f.api.GetSchedule, &apiv1.GetScheduleRequest{Namespace: f.namespace, Name: f.name})
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	jitter, err := durationField(form, "jitter")
-	if err != nil {
-		return "", err
+	old := res.GetSchedule()
+	q := &apiv1.SetScheduleRequest{Schedule: old.GetSchedule(), ExpectedRevision: f.edits(old.GetRevision())}
+	return bindSchedule(ctx, f, q), nil
+}
+
+func bindSchedule(ctx context.Context, f *form, q *apiv1.SetScheduleRequest) saver {
+	s := q.Schedule
+	bind(f, "every", "Every", &s.EveryMs, duration("10m"))
+	cron := bind(f, "cron", "Or cron (minute hour day month weekday)", &s.Cron, line("0 3 * * *"))
+	bind(f, "zone", "Time zone", &s.Zone, line("UTC"))
+	bind(f, "missed", "Missed runs", &s.Missed, choice("FIRE_ONCE", "run once", "FIRE_ALL", "run all", "SKIP", "skip"))
+	bind(f, "lateness", "A run is missed if it is later than", &s.LateMs, duration("default"))
+	bind(f, "overlap", "If the previous job is still running", &s.Overlap, choice("SKIP", "skip",
+		"ALLOW", "run concurrently", "QUEUE_ONE", "wait for it to finish", "CANCEL_OLD", "cancel it"))
+	bind(f, "jitter", "Jitter", &s.JitterMs, duration("none"))
+	if f.r != nil && (s.Cron == "") == (s.EveryMs == 0) {
+		cron.Error = "give either an interval or a cron expression"
 	}
-	s.Cron, s.Zone = strings.TrimSpace(form.Get("cron")), strings.TrimSpace(form.Get("zone"))
-	s.EveryMs, s.JitterMs = every, jitter
-	s.Missed, s.Overlap = form.Get("missed"), form.Get("overlap")
-	if strings.TrimSpace(form.Get("input")) != "" {
-		input, err := inputField(form)
-		if err != nil {
-			return "", err
-		}
-		s.Input = &apiv1.Value{Inline: input}
+	input := s.GetInput().GetInline()
+	in := bind(f, "input", "Input (JSON)", &input, document)
+	if len(input) == 0 {
+		input = []byte("null")
 	}
-	if _, err := call(ctx, api.SetSchedule, &apiv1.SetScheduleRequest{Schedule: s}); err != nil {
-		return "", err
+	if in.isChanged {
+		f.doubt(in, f.inputChecker(ctx).Check(statusview.ScheduleInput(s, input)))
 	}
-	return address("schedule", "name", name, "namespace", ns), nil
+	s.Input = &apiv1.Value{Inline: input}
+	f.to = address("schedule", "name", s.Name, "namespace", f.namespace)
+	return saving(f.api.SetSchedule, q)
+}
+
+func triggerSchedule(ctx context.Context, api handler, form url.Values) (string, error) {
+	q := &apiv1.TriggerScheduleRequest{Namespace: form.Get("namespace"), Name: form.Get("name"), Id: derivedID(form)}
+	_, err := call(ctx, api.TriggerSchedule, q)
+	return "", err
 }
 
 // maxBackfillJobs limits the jobs that one form creates.
 const maxBackfillJobs = 10_000
 
 // backfill creates the jobs of a schedule's past runs, page by page.
-func backfill(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	from, err := timeValue(form, "from")
-	to, toErr := timeValue(form, "to")
-	if err := errors.Join(err, toErr); err != nil {
-		return "", err
+func backfill(_ context.Context, f *form) (saver, error) {
+	q := &apiv1.BackfillScheduleRequest{Namespace: f.namespace, Name: f.name}
+	f.Notes = []string{"Creates the missing jobs for past scheduled runs."}
+	bind(f, "from", "From (UTC)", &q.FromMs, instant).Required = true
+	to := bind(f, "to", "To (now, if empty)", &q.ToMs, instant)
+	now := time.Now().UnixMilli()
+	if q.ToMs = cmp.Or(q.ToMs, now-1000); q.ToMs <= q.FromMs || q.ToMs > now {
+		to.Error = "the end must be after the start, and not in the future"
 	}
-	if from == 0 {
-		return "", errors.New("a start time is required")
-	}
-	if to == 0 {
-		to = time.Now().UnixMilli() - 1000
-	}
-	for created := uint64(0); ; {
-		res, err := call(ctx, api.BackfillSchedule, &apiv1.BackfillScheduleRequest{
-			Namespace: form.Get("namespace"), Name: form.Get("name"), FromMs: from, ToMs: to,
-		})
-		if err != nil {
-			return "", err
+	return func(ctx context.Context) error {
+		for created := uint64(0); created < maxBackfillJobs; {
+			res, err := call(ctx, f.api.BackfillSchedule, q)
+			if q.FromMs = res.GetNextMs(); q.FromMs == 0 {
+				return err
+			}
+			created += res.GetCreated()
 		}
-		created += res.GetCreated()
-		if res.GetNextMs() == 0 {
-			return "", nil
-		}
-		from = res.GetNextMs()
-		if created >= maxBackfillJobs {
-			return "", fmt.Errorf("%d jobs were created: when they have finished, continue from %s", created, time.UnixMilli(from).UTC().Format(time.DateTime))
-		}
-	}
+		return fmt.Errorf("at least %d jobs were created: when they have finished, continue at %s",
+			maxBackfillJobs, instant.format(q.FromMs))
+	}, nil
 }

@@ -1,21 +1,14 @@
 package dashboard
 
 import (
+	"bytes"
+	"cmp"
 	"context"
-	"net/http"
 	"net/url"
-	"slices"
-	"strings"
 
+	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/webhook"
-)
-
-// The choices in the webhook forms.
-var (
-	webhookSchemes = []string{"standard", "github", "stripe"}
-	webhookEvents  = []string{"job.success", "job.failure", "job.canceled", "task.dead"}
 )
 
 func (d *dashboard) webhooks(ctx context.Context, q url.Values, _ *pageState) (any, error) {
@@ -64,68 +57,77 @@ func (d *dashboard) delivery(ctx context.Context, q url.Values, _ *pageState) (a
 	return res.GetDeliveries()[0], nil
 }
 
-// setSource creates or changes a webhook source. Settings that the form lacks are kept, but the
-// task must be given again, because listings omit it.
-func setSource(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	ns, name := form.Get("namespace"), strings.TrimSpace(form.Get("name"))
-	known, err := call(ctx, api.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: ns})
-	if err != nil {
-		return "", err
+// setSource creates or changes a webhook source.
+func setSource(ctx context.Context, f *form) (saver, error) {
+	s, name := &apiv1.WebhookSource{Scheme: "standard"}, &apiv1.WebhookName_Source{Source: f.name}
+	q := &apiv1.SetWebhookRequest{Name: &apiv1.WebhookName{Namespace: f.namespace, Kind: name}, CreateOnly: f.name == ""}
+	if q.CreateOnly {
+		f.Notes = []string{"Senders post to /hooks/NAMESPACE/NAME on any node."}
+		bind(f, "name", "Name", &name.Source, line("")).Required = true
+		bindTask(f, &s.Graph, "", "")
+	} else {
+		res, err := call(ctx, f.api.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: f.namespace, Source: f.name})
+		if len(res.GetSources()) != 1 || res.Sources[0].GetRevision() == "" { // a leader of 0.9 omits the graph
+			return nil, cmp.Or(err, notFound("there is no such source, or the leader is not upgraded yet"))
+		}
+		s = res.Sources[0].GetSource()
+		q.ExpectedRevision = f.edits(res.Sources[0].GetRevision())
+		bindRouting(f, s)
 	}
-	s := new(apiv1.WebhookSource)
-	if i := slices.IndexFunc(known.GetSources(), func(s *apiv1.WebhookSourceStatus) bool { return s.GetName() == name }); i >= 0 {
-		s = known.GetSources()[i].GetSource()
-	}
-	if s.Graph, err = oneTask(strings.TrimSpace(form.Get("task")), form.Get("queue")); err != nil {
-		return "", err
-	}
-	s.Scheme, s.Events = form.Get("scheme"), listField(form, "events")
-	s.Signal, s.About = "", ""
-	q := &apiv1.SetWebhookRequest{Name: source(ns, name), Source: s}
-	if secret := strings.TrimSpace(form.Get("secret")); secret != "" {
+	q.Source = s
+	var secret string
+	bind(f, "scheme", "Signature scheme", &s.Scheme, oneOf("standard", "github", "stripe"))
+	in := bind(f, "secret", "Secret", &secret, textOf("password", map[bool]string{false: "unchanged"}[q.CreateOnly]))
+	if in.Required = q.CreateOnly; secret != "" {
 		q.Secrets = []string{secret}
 	}
-	_, err = call(ctx, api.SetWebhook, q)
-	return "", err
+	bind(f, "events", "Event types (comma-separated)", &s.Events, names)
+	return saving(f.api.SetWebhook, q), nil
 }
 
-// setEndpoint creates or changes an endpoint. If that generates a secret, the response shows it.
-func (d *dashboard) setEndpoint(w http.ResponseWriter, r *http.Request) {
-	secret, err := changeEndpoint(r.Context(), d.api, r.PostForm)
-	switch {
-	case err != nil:
-		d.refuse(w, r, http.StatusConflict, errorText(err))
-	case secret == "":
-		redirect(w, d.back(r.PostForm.Get("back")), http.StatusSeeOther)
-	default:
-		d.showSecret(w, r, "endpoint", "Endpoint "+r.PostForm.Get("name"), secret)
+// bindRouting adds the fields for what a source does with a message. It offers a task only if the
+// form can build the same graph again.
+func bindRouting(f *form, s *apiv1.WebhookSource) {
+	if s.Signal != "" {
+		bind(f, "signal", "Signal", &s.Signal, line("")).Required = true
+		bind(f, "about", "JSON pointer to its subject", &s.About, line("")).Required = true
+	}
+	if g, err := dag.Decode(s.Graph); err == nil {
+		first := g.Step(0)
+		if plain, _ := oneTask(first.Task, first.Options.Queue); bytes.Equal(plain, s.Graph) {
+			bindTask(f, &s.Graph, first.Task, first.Options.Queue)
+		} else {
+			f.Notes = []string{"Its messages start the workflow " + g.Name + ", which the command line can replace."}
+		}
 	}
 }
 
-func changeEndpoint(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (secret string, err error) {
-	ns, name := form.Get("namespace"), strings.TrimSpace(form.Get("name"))
-	known, err := call(ctx, api.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: ns})
-	if err != nil {
-		return "", err
+// setEndpoint creates or changes an endpoint. It shows a new secret before that takes effect, and
+// sends the same one for a second click, which would otherwise evict the secret that receivers use.
+func setEndpoint(ctx context.Context, f *form) (saver, error) {
+	name := &apiv1.WebhookName_Endpoint{Endpoint: f.name}
+	q := &apiv1.SetWebhookRequest{
+		Name: &apiv1.WebhookName{Namespace: f.namespace, Kind: name}, Endpoint: new(apiv1.WebhookEndpoint),
 	}
-	e, rotate := new(apiv1.WebhookEndpoint), form.Get("rotate") == "true"
-	existing := endpointIn(known, name)
-	if existing != nil {
-		e = existing.GetEndpoint()
+	if q.CreateOnly = f.name == ""; q.CreateOnly {
+		bind(f, "name", "Name", &name.Endpoint, line("")).Required = true
+	} else {
+		known, err := call(ctx, f.api.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: f.namespace})
+		old := endpointIn(known, f.name)
+		if old == nil {
+			return nil, cmp.Or(err, notFound("there is no such endpoint"))
+		}
+		q.Endpoint = old.GetEndpoint()
+		q.ExpectedRevision = f.edits(old.GetRevision())
+		bind(f, "rotate", "Rotate the secret; the previous one stays valid", &q.Rotate, checkbox)
 	}
-	e.Url = strings.TrimSpace(form.Get("url"))
-	e.Events, e.Workflows = form["event"], listField(form, "workflows")
-	q := &apiv1.SetWebhookRequest{Name: endpoint(ns, name), Endpoint: e, Rotate: existing != nil && rotate}
-	if existing == nil || rotate { // generated here, because a lost API response would lose it
-		_, secret = webhook.NewSecret()
-		q.Secrets = []string{secret}
+	bind(f, "url", "URL", &q.Endpoint.Url, line("https://")).Required = true
+	bind(f, "events", "Events: job.success, job.failure, job.canceled, task.dead", &q.Endpoint.Events, names)
+	bind(f, "workflows", "Workflows (comma-separated)", &q.Endpoint.Workflows, names)
+	if q.CreateOnly || q.Rotate {
+		_, secret := webhook.NewSecret()
+		f.Secret = f.once("generated", secret)
+		q.Secrets = []string{f.Secret}
 	}
-	_, err = call(ctx, api.SetWebhook, q)
-	return secret, err
-}
-
-// replayFailed retries all failed deliveries of an endpoint.
-func replayFailed(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	_, err := call(ctx, api.ReplayDelivery, &apiv1.ReplayDeliveryRequest{Namespace: form.Get("namespace"), Endpoint: form.Get("name")})
-	return "", err
+	return saving(f.api.SetWebhook, q), nil
 }

@@ -1,5 +1,5 @@
 // Closes the box of a question with Escape, or with its button that declines. Without this script
-// that button reloads the page.
+// that button reloads the page. It also ignores a second click on a form that is being sent.
 "use strict";
 {
 	const dismiss = (event, box) => {
@@ -10,6 +10,12 @@
 		box.querySelector("summary").focus();
 	};
 	addEventListener("click", (event) => dismiss(event, event.target.closest("[data-dismiss]")?.closest(".ask")), true);
+	let sentAt = -Infinity;
+	addEventListener("submit", (event) => {
+		if (event.target.getAttribute("method") !== "post") return;
+		if (event.timeStamp - sentAt < 3000) event.preventDefault();
+		else sentAt = event.timeStamp;
+	});
 	addEventListener("keydown", (event) => {
 		if (event.key !== "Escape") return;
 		dismiss(event, event.target.closest(".ask[open]") ?? document.querySelector(".ask[open]"));

@@ -148,18 +148,18 @@ func (n *Node) entryHref(number uint64) string {
 }
 
 // AwaitedSignals calls f for each signal that a function of the page's job waits for.
-func (t *Tree) AwaitedSignals(f func(name string, wait *apiv1.JournalEntry)) {
+func (t *Tree) AwaitedSignals(f func(name string, step *apiv1.StepStatus, wait *apiv1.JournalEntry)) {
 	for _, n := range t.Root.Inner {
 		for _, e := range n.Journal.GetEntries() {
 			if e.GetState() != "WAITING" || !slices.Contains(n.Journal.GetAwaited(), e.GetNumber()) {
 				continue
 			}
 			if e.GetKind() == "signal" {
-				f(e.GetName(), e)
+				f(e.GetName(), n.Step, e)
 			}
 			for _, awaited := range e.GetCases() {
 				if name, ok := strings.CutPrefix(awaited, "signal "); ok {
-					f(name, e)
+					f(name, n.Step, e)
 				}
 			}
 		}

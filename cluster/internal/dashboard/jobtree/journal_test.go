@@ -55,7 +55,7 @@ func TestJournal_ShowsAFunctionsStepsAndItsWait(t *testing.T) {
 	for _, n := range tree.Visible() {
 		got = append(got, fmt.Sprintf("%s (%s) %s %s, after [%s], critical %t", n.Path(), n.What(), n.Look(), n.Took(), paths(n.After), n.Critical))
 	}
-	tree.AwaitedSignals(func(name string, _ *apiv1.JournalEntry) { got = append(got, "send "+name) })
+	tree.AwaitedSignals(func(name string, _ *apiv1.StepStatus, _ *apiv1.JournalEntry) { got = append(got, "send "+name) })
 	if diff := cmp.Diff([]string{
 		"agent (waiting for signal approved) waiting 1 min 38 s, after [], critical true",
 		"plan (step) succeeded , after [], critical true",
