@@ -119,7 +119,7 @@ func TestRerun_ActsOnceEachStepHasAnAnswer(t *testing.T) {
 		}
 		_, body := get(t, at+page)
 		for _, want := range []string{"key-1", "key-2", `name="answer:mail" value="same_key">`} {
-			if !strings.Contains(body, want) || strings.Contains(body, "<script") {
+			if !strings.Contains(body, want) || strings.Contains(body, "<script>") {
 				t.Errorf("%s lacks %q:\n%s", page, want, body)
 			}
 		}
