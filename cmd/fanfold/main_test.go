@@ -160,6 +160,12 @@ func scriptParams(dir string) testscript.Params {
 			"audit":   scriptAudit,
 			"address": scriptAddress,
 
+			"provider": scriptProvider,
+			"nginx":    scriptNginx,
+			"alerted":  scriptAlerted,
+			"holds":    scriptHolds,
+			"window":   scriptWindow,
+
 			"curl":    scriptCurl,
 			"page":    scriptPage,
 			"servers": scriptServers,

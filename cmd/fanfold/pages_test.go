@@ -232,6 +232,8 @@ func startServers(ts *testscript.TestScript, args []string) bool {
 		all = append(all, ports[2*i+1])
 	}
 	ts.Setenv("FANFOLD_ADDR", ports[1])
+	ts.Setenv("FANFOLD_RAFT", ports[0])
+	ts.Setenv("FANFOLD_PEERS", strings.Join(here, ","))
 	ts.Setenv("FANFOLD_ALL", strings.Join(all, ","))
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		if ts.Exec("fanfold", status...) == nil && len(appliedRow.FindAllString(ts.ReadFile("stdout"), -1)) == len(page) {
@@ -254,9 +256,15 @@ func startServers(ts *testscript.TestScript, args []string) bool {
 	return false
 }
 
-// crash [ADDRESS]: kills the node at an address, or the one that serves the browser's page.
+// crash [ADDRESS|all]: kills the node at an address, all nodes, or the one that serves the browser's page.
 func scriptCrash(ts *testscript.TestScript, neg bool, args []string) {
 	at := strings.Join(args, "")
+	if at == "all" {
+		for _, node := range ts.Value("servers").(map[string]*os.Process) {
+			ts.Check(node.Kill())
+		}
+		return
+	}
 	if at == "" {
 		var err error
 		at, err = ts.Value("browser").(*browser).eval("location.host")

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -125,10 +126,14 @@ func (b *browser) until(ts *testscript.TestScript, what, script string, ok func(
 	ts.Fatalf("%s; the page has:\n%s", what, last)
 }
 
+func dashboardURL(ts *testscript.TestScript) string {
+	return cmp.Or(ts.Getenv("DASHBOARD"), "http://"+ts.Getenv("FANFOLD_ADDR")+"/ui/")
+}
+
 // open PAGE: opens a page of the dashboard.
 func scriptOpen(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
-	address := "http://" + ts.Getenv("FANFOLD_ADDR") + "/ui/" + args[0]
+	address := dashboardURL(ts) + args[0]
 	ts.Check(b.call("Page.navigate", map[string]any{"url": address}, new(any)))
 	b.until(ts, "it does not open "+address, `document.readyState + " " + location.href`,
 		func(got string) bool { return got == "complete "+address })
@@ -169,7 +174,7 @@ func scriptPress(ts *testscript.TestScript, neg bool, args []string) {
 	b.until(ts, "nothing says "+args[0], `(() => {
 		const press = "`+strconv.Itoa(b.calls)+`";
 		if (sessionStorage.getItem("pressed") === press) return window.leftBy === press || document.readyState !== "complete" ? "loading" : "pressed";
-		const found = [...document.querySelectorAll("main a, main button, main summary")]
+		const found = [...document.querySelectorAll("main a, main button, main summary, .user button")]
 			.find((e) => e.checkVisibility() && [e.innerText?.trim(), e.ariaLabel, e.querySelector("title")?.textContent].includes(`+string(text)+`));
 		if (found) {
 			sessionStorage.setItem("pressed", press);

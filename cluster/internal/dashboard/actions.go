@@ -81,10 +81,8 @@ var actions map[string]action
 
 func init() { // the bulk actions refer to the table
 	actions = map[string]action{
-		"task.run":        by(&apiv1.SubmitJobsRequest{}, runTask),
-		"workflow.run":    by(&apiv1.SubmitJobsRequest{}, runWorkflow),
-		"job.again":       {request: &apiv1.SubmitJobsRequest{}, run: (*dashboard).runAgain},
-		"job.like":        {request: &apiv1.SubmitJobsRequest{}, run: (*dashboard).startLike},
+		"task.run":        edit(&apiv1.SubmitJobsRequest{}, startJob, "Start a job", "Start"),
+		"job.again":       edit(&apiv1.SubmitJobsRequest{}, runAgain, "New run of job NAME", "Start"),
 		"workflow.delete": on(handler.DeleteWorkflow, "name", &apiv1.DeleteWorkflowRequest{}).then("workflows"),
 
 		"job.cancel":  on(handler.CancelJob, "id", &apiv1.CancelJobRequest{Reason: actionReason, Force: true}),
@@ -231,13 +229,9 @@ func (d *dashboard) back(text string) string {
 	return (&url.URL{Path: u.Path, RawQuery: u.Query().Encode()}).String()
 }
 
-// refuse renders the reason why an action failed. It keeps the input of a form that submits a job.
+// refuse renders the reason why an action failed.
 func (d *dashboard) refuse(w http.ResponseWriter, r *http.Request, status int, why string) {
 	f := &frame{Title: "Action failed", Error: why, Back: d.back(r.PostForm.Get("back")), Token: csrfToken(w, r), Namespace: r.PostForm.Get("namespace")}
-	switch r.PostForm.Get("do") {
-	case "task.run", "job.again", "job.like", "workflow.run":
-		f.Typed = r.PostForm
-	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
 	d.render(w, "refused", f)

@@ -235,7 +235,11 @@ func (d *dashboard) applyBulk(ctx context.Context, form url.Values) (string, err
 		if err := checkConfirmed(d.previewJobs(ctx, b, f.Namespace, ids...), form); err != nil {
 			return "", err
 		}
-		return f.Address("jobs"), d.each(ctx, b, f.Namespace, ids)
+		to := f.Address("jobs")
+		if asked, err := url.Parse(form.Get("back")); err == nil && asked.Query().Has("back") && b.action != "DELETE" {
+			to = d.back(asked.Query().Get("back")) // the page whose button has led to the confirmation
+		}
+		return to, d.each(ctx, b, f.Namespace, ids)
 	}
 	op, err := b.operation(form)
 	if err != nil {

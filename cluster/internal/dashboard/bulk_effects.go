@@ -93,7 +93,7 @@ func (d *dashboard) confirmationFor(ctx context.Context, form url.Values) (page 
 	switch do := confirmedActions[form.Get("do")]; {
 	case do != "":
 		p = d.previewJobs(ctx, bulks[do], f.Namespace, form.Get("name"))
-		page = f.Address("bulk", "do", do, "selected", "1", "job", form.Get("name"))
+		page = f.Address("bulk", "do", do, "selected", "1", "job", form.Get("name"), "back", form.Get("back"))
 	case listedActions[form.Get("do")].preview != nil:
 		p = d.previewListed(ctx, form)
 		page = f.Address("consequences", "do", form.Get("do"), "name", form.Get("name"), "back", form.Get("back"))

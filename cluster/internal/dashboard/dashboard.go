@@ -17,6 +17,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/internal/api/authz"
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/items"
 	"github.com/fanfold/fanfold/cluster/internal/jobdetail"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -191,12 +192,13 @@ type frame struct {
 	ID          string // of this page load, for derivedID
 	Back        string // this page's relative address, with its query
 	Namespace   string
-	Typed       url.Values // values with which to fill in a form
-	MayForce    bool       // the input in Typed was rejected, and the user may insist
-	Asked       string     // the request's Host
-	Nodes       []string   // other nodes' dashboards, if this node was reached at its own address
-	Decoder     string     // URL of the user's decoder for encoded values
-	NoLeader    string     // why changes are impossible; "" if they are possible
+	Typed       url.Values // a form whose input was rejected, and on which the user may insist
+	User        string     // who is signed in, or ""
+	CanSignOut  bool
+	Asked       string   // the request's Host
+	Nodes       []string // other nodes' dashboards, if this node was reached at its own address
+	Decoder     string   // URL of the user's decoder for encoded values
+	NoLeader    string   // why changes are impossible; "" if they are possible
 	Error       string
 	View        any
 
@@ -244,6 +246,10 @@ func (d *dashboard) get(w http.ResponseWriter, r *http.Request) {
 func (d *dashboard) respond(w http.ResponseWriter, f *frame) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
+	const policy = "Content-Security-Policy"
+	for _, node := range f.Nodes { // live.js loads its icon to find out whether it is up
+		w.Header().Set(policy, strings.Replace(w.Header().Get(policy), "img-src ", "img-src "+node+"assets/icon.svg ", 1))
+	}
 	if f.status != 0 {
 		w.WriteHeader(f.status)
 	}
@@ -271,6 +277,7 @@ func (d *dashboard) load(r *http.Request, name string, p page, state *pageState)
 	f.MoreMenu = d.menu(moreMenu, p.menu)
 	f.Section = link{p.menu, d.pages[p.menu].title, p.menu == f.Name}
 	f.Decoder, _ = decoderOf(r)
+	f.User, f.CanSignOut = authz.SignedIn(r)
 	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 	defer cancel()
 	state.cluster, state.clusterErr = call(ctx, d.api.ClusterStatus, &apiv1.ClusterStatusRequest{Brief: name != "overview"})
@@ -284,9 +291,6 @@ func (d *dashboard) load(r *http.Request, name string, p page, state *pageState)
 		return f
 	}
 	v, err := p.view(ctx, q, state)
-	if filled, ok := v.(interface{ typed() url.Values }); ok && err == nil {
-		f.Typed = filled.typed()
-	}
 	if err != nil {
 		f.Error, f.status = errorText(err), http.StatusBadGateway
 		switch connect.CodeOf(err) {

@@ -31,6 +31,8 @@ const id = "01ARZ3NDEKTSV4RRFFQ69G5FAV"
 
 // node is a fake API that has one of everything, and records the changes requested.
 type node struct {
+	submitted []*apiv1.Job
+
 	apiv1connect.UnimplementedFanfoldHandler
 	address string
 	paused  atomic.Bool
@@ -229,6 +231,7 @@ func (n *node) ListAudit(context.Context, *apiv1.ListAuditRequest) (*apiv1.ListA
 
 func (n *node) SubmitJobs(_ context.Context, r *apiv1.SubmitJobsRequest) (*apiv1.SubmitJobsResponse, error) {
 	n.done = append(n.done, string(r.GetJobs()[0].GetInput().GetInline()))
+	n.submitted = append(n.submitted, r.GetJobs()[0])
 	return answer(&apiv1.SubmitJobsResponse{Results: []*apiv1.SubmitResult{{Id: id}}})
 }
 
@@ -292,7 +295,8 @@ func TestPages_ShowTextsOfUsersAsText(t *testing.T) {
 		"errors", "bulks", "queues", "workers", "tasktypes", "tasktype?name=x", "jobs?partition=%3Cscript%3E",
 		"versions", "schedules", "batches", "webhooks", "deliveries?endpoint=" + url.QueryEscape(evil), "delivery?id=x",
 		"limits", "cluster", "namespaces", "tokens", "audit?who=x", "queue?name=x", "schedule?name=x", "batch?id=" + id,
-		"deadjobs?error=00000000000000ff", "start?like=" + id, "start?name=" + url.QueryEscape(evil), "start",
+		"deadjobs?error=00000000000000ff", "start",
+		"form?do=job.again&name=" + id, "form?do=task.run&workflow=" + url.QueryEscape(evil),
 		"bulk?do=retry&state=FAILURE&workflow=" + url.QueryEscape(evil),
 	} {
 		status, body := get(t, at+page)
@@ -540,7 +544,7 @@ func TestActions_AreTakenByEachNode(t *testing.T) {
 
 func TestRunTask_WhatWasTypedStaysWhenItIsRefused(t *testing.T) {
 	n, at := serve(t)
-	_, body := get(t, at+"jobs")
+	_, body := get(t, at+"form?do=task.run")
 	form := url.Values{
 		"token": token.FindStringSubmatch(body)[1:], "do": {"task.run"}, "name": {"mail"}, "queue": {"slow"},
 		"namespace": {"eu"}, "input": {`{"to": "you",}`},
@@ -562,13 +566,14 @@ func TestRunTask_WhatWasTypedStaysWhenItIsRefused(t *testing.T) {
 		t.Errorf("%d, %v", status, n.done)
 	}
 	for _, typed := range []string{
-		`name="name" value="mail"`, `name="queue" value="slow"`, `name="namespace" value="eu"`,
+		`value="mail"`, `value="slow"`, `name="namespace" value="eu"`, "line 1, column 14",
 		"{&#34;to&#34;: &#34;you&#34;,}</textarea>",
 	} {
 		if !strings.Contains(body, typed) {
 			t.Errorf("%s is gone:\n%s", typed, body)
 		}
 	}
+	form.Del("queue")                                          // mail is a workflow
 	form.Set("input", `["`+strings.Repeat(`\"`, 100<<10)+`"]`) // as large as a task's input, it is three times that in a form
 	if status, body := run(); status != http.StatusSeeOther || len(n.done) != 1 {
 		t.Errorf("a large input: %d %.300s", status, body)
@@ -687,29 +692,6 @@ func TestWaits_AreThoseForSignals(t *testing.T) {
 	}}
 	if got := d.waits(t.Context(), job); len(got) != 1 || got[0].Signal != "decided" || got[0].UntilMs != 7 {
 		t.Errorf("%+v", got)
-	}
-}
-
-// A job can be run again with the same or another input. A rejected form keeps what was typed.
-func TestStart_IsFilledAsTheLastJobWas(t *testing.T) {
-	n, at := serve(t)
-	for page, want := range map[string]string{
-		"start": `href="start?name=%3Cscript`, "start?name=mail": `value="job.like"`,
-		"start?like=" + id: `name="name" value="` + id,
-	} {
-		if _, body := get(t, at+page); !strings.Contains(body, want) {
-			t.Errorf("%s has no %s:\n%s", page, want, body)
-		}
-	}
-	if status, _, body := submit(t, at, "start?like="+id,
-		url.Values{"do": {"job.again"}, "name": {id}, "input": {`{"a":`}}); status != http.StatusConflict ||
-		!strings.Contains(body, "{&#34;a&#34;:</textarea>") {
-		t.Errorf("%d %s", status, body)
-	}
-	if status, to, body := submit(t, at, "start?like="+id,
-		url.Values{"do": {"job.like"}, "name": {id}, "input": {`{"a":1}`}}); status != http.StatusSeeOther ||
-		!strings.HasPrefix(to, "job?id=") {
-		t.Errorf("%d %s %s, %v", status, to, body, n.done)
 	}
 }
 

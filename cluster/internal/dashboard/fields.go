@@ -12,6 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/jsontree"
 	"github.com/fanfold/fanfold/cluster/units"
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // wasPrefix begins the name of the hidden field with the digest of what a field showed at first.
@@ -159,8 +160,11 @@ func formatJSON(doc []byte) string {
 // parseJSON takes an empty text for null.
 func parseJSON(text string) ([]byte, error) {
 	var compact bytes.Buffer // the form may have indented it
-	if err := json.Compact(&compact, []byte(cmp.Or(strings.TrimSpace(text), "null"))); err != nil {
-		return nil, fmt.Errorf("the input is not JSON: %w", err)
+	doc := []byte(cmp.Or(strings.TrimSpace(text), "null"))
+	if fault := portable.CheckJSON(doc); fault != nil {
+		line, column := portable.Position(doc, fault.Offset)
+		return nil, fmt.Errorf("the input is not JSON: line %d, column %d: %w", line, column, fault)
 	}
-	return compact.Bytes(), nil
+	err := json.Compact(&compact, doc)
+	return compact.Bytes(), err
 }

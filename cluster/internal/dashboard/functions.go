@@ -90,7 +90,13 @@ var functions = template.FuncMap{
 	"join":      func(names []string) string { return strings.Join(names, ", ") },
 	"link":      address,
 	"retention": describeRetention,
-	"ahead":     stepsAhead,
+	"reason": func(r *apiv1.Reason) string {
+		if text, _, ok := strings.CutLast(r.GetText(), "; resume it with "); ok && r.GetCode() == "JOB_PAUSED" {
+			return text // the job's page has a button
+		}
+		return r.GetText()
+	},
+	"ahead": stepsAhead,
 	// button builds the argument of the template button. fields are extra pairs of name and value.
 	"button": func(f *frame, do, name, text, ask string, fields ...any) map[string]any {
 		more := url.Values{"do": {do}, "name": {name}, "namespace": {f.Namespace}, "back": {f.Back}}

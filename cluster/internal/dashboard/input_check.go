@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"strings"
 
 	"connectrpc.com/connect"
 
@@ -28,25 +27,18 @@ func (d *dashboard) rejectsInput(w http.ResponseWriter, r *http.Request) bool {
 	w.WriteHeader(http.StatusConflict)
 	d.render(w, "refused", &frame{
 		Title: "Nothing was changed", Error: err.Error(), Back: d.back(r.PostForm.Get("back")),
-		Typed: r.PostForm, MayForce: true,
+		Typed: r.PostForm,
 	})
 	return true
 }
 
 func (d *dashboard) checkInput(ctx context.Context, form url.Values) error {
+	isRerun := form.Get("do") == "job.retry" || form.Get("do") == "job.fork"
 	input, err := editedInput(form)
-	if err != nil || input == nil || form.Has("force") {
+	if err != nil || input == nil || form.Has("force") || !isRerun {
 		return nil // the action reports invalid JSON
 	}
-	checker := d.inputChecker(ctx)
-	ns, name := form.Get("namespace"), strings.TrimSpace(form.Get("name"))
-	switch form.Get("do") {
-	case "task.run", "workflow.run":
-		return checker.Check(statusview.TypedInput{Namespace: ns, Name: name, Input: input.Inline})
-	case "job.retry", "job.fork", "job.again", "job.like":
-		return checker.CheckCorrection(ns, name, form.Get("step"), input.Inline)
-	}
-	return nil
+	return d.inputChecker(ctx).CheckCorrection(form.Get("namespace"), form.Get("name"), form.Get("step"), input.Inline)
 }
 
 func (d *dashboard) inputChecker(ctx context.Context) statusview.InputChecker {

@@ -199,16 +199,3 @@ func bindTask(f *form, graph *[]byte, task, queue string) {
 		}
 	}
 }
-
-// runTask submits a job of one task.
-func runTask(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	graph, err := oneTask(form.Get("name"), form.Get("queue"))
-	if err != nil {
-		return "", err
-	}
-	input, err := inputField(form)
-	if err != nil {
-		return "", err
-	}
-	return newJob(ctx, api, &apiv1.Job{Namespace: form.Get("namespace"), Graph: graph}, input)
-}

@@ -4,14 +4,15 @@ import (
 	"context"
 	"net/url"
 	"slices"
+	"time"
 
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/drawing"
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/jobtree"
-	"github.com/fanfold/fanfold/cluster/internal/dashboard/jsontree"
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
+
+const recentJobsTimeout = 700 * time.Millisecond
 
 // workflowView is a registered workflow with its recent jobs.
 type workflowView struct {
@@ -26,10 +27,6 @@ type workflowView struct {
 
 func (v *workflowView) heading() string { return v.GetName() }
 
-func (v *workflowView) typed() url.Values {
-	return url.Values{"do": {"workflow.run"}, "name": {v.GetName()}, "input": {jsontree.Indent(v.GetExample())}}
-}
-
 func (d *dashboard) workflow(ctx context.Context, q url.Values, state *pageState) (any, error) {
 	defer state.timed()()
 	ns, name := q.Get("namespace"), q.Get("name")
@@ -42,7 +39,7 @@ func (d *dashboard) workflow(ctx context.Context, q url.Values, state *pageState
 		return nil, err
 	}
 	f := filter{Namespace: ns, Workflow: name}
-	recent, err := d.find(ctx, f, "", maxRows, lastJobTimeout)
+	recent, err := d.find(ctx, f, "", maxRows, recentJobsTimeout)
 	v := &workflowView{Workflow: res.GetWorkflow(), Drawing: drawing.Draw(jobtree.OfGraph(graph))}
 	v.Jobs = d.jobRows(ctx, recent.Jobs)
 	v.Search = recent.unfinished(f)
@@ -60,12 +57,4 @@ func (d *dashboard) workflow(ctx context.Context, q url.Values, state *pageState
 		v.MedianMS, v.LongestMS = durations[v.Succeeded/2], durations[v.Succeeded-1]
 	}
 	return v, err
-}
-
-func runWorkflow(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	input, err := inputField(form)
-	if err != nil {
-		return "", err
-	}
-	return newJob(ctx, api, &apiv1.Job{Namespace: form.Get("namespace"), Workflow: form.Get("name")}, input)
 }
