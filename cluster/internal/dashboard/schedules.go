@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -147,7 +148,9 @@ func bindSchedule(ctx context.Context, f *form, q *apiv1.SetScheduleRequest) sav
 		cron.Error = "give either an interval or a cron expression"
 	}
 	input := s.GetInput().GetInline()
-	in := bind(f, "input", "Input (JSON)", &input, document)
+	optional := document // an empty field is null
+	optional.format = func(doc []byte) string { return strings.TrimPrefix(formatJSON(doc), "null") }
+	in := bind(f, "input", "Input (JSON)", &input, optional)
 	if len(input) == 0 {
 		input = []byte("null")
 	}
