@@ -163,7 +163,7 @@ func scriptParams(dir string) testscript.Params {
 			"provider": scriptProvider,
 			"nginx":    scriptNginx,
 			"alerted":  scriptAlerted,
-			"holds":    scriptHolds,
+			"asserts":  scriptAsserts,
 			"window":   scriptWindow,
 
 			"curl":    scriptCurl,

@@ -101,8 +101,8 @@ func scriptAlerted(ts *testscript.TestScript, _ bool, args []string) {
 		func(got string) bool { return got == address })
 }
 
-// holds SCRIPT: waits until an expression is true in the page.
-func scriptHolds(ts *testscript.TestScript, _ bool, args []string) {
+// asserts SCRIPT: waits until an expression is true in the page.
+func scriptAsserts(ts *testscript.TestScript, _ bool, args []string) {
 	b := ts.Value("browser").(*browser)
 	b.until(ts, "this does not become true: "+args[0], args[0], func(got string) bool { return got == "true" })
 }

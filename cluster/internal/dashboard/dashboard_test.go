@@ -296,7 +296,7 @@ func TestPages_ShowTextsOfUsersAsText(t *testing.T) {
 		"versions", "schedules", "batches", "webhooks", "deliveries?endpoint=" + url.QueryEscape(evil), "delivery?id=x",
 		"limits", "cluster", "namespaces", "tokens", "audit?who=x", "queue?name=x", "schedule?name=x", "batch?id=" + id,
 		"deadjobs?error=00000000000000ff", "start",
-		"form?do=job.again&name=" + id, "form?do=task.run&workflow=" + url.QueryEscape(evil),
+		"form?do=task.run&workflow=" + url.QueryEscape(evil),
 		"bulk?do=retry&state=FAILURE&workflow=" + url.QueryEscape(evil),
 	} {
 		status, body := get(t, at+page)
@@ -417,6 +417,10 @@ func submit(t *testing.T, at, page string, form url.Values) (int, string, string
 	t.Helper()
 	_, body := get(t, at+page)
 	found := token.FindStringSubmatch(body)
+	if strings.HasPrefix(page, "jobs") { // its forms only lead to other pages
+		_, body = get(t, at+"queues")
+		found = token.FindStringSubmatch(body)
+	}
 	if found == nil {
 		t.Fatalf("%s has no form: %s", page, body)
 	}

@@ -3,6 +3,7 @@ package dashboard
 import (
 	"context"
 	"html"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -34,6 +35,9 @@ func TestForms_RejectAnUnknownMemberUnlessForced(t *testing.T) {
 		}
 		form := formOf(body)
 		form.Set("force", "1")
+		if do == "task.run" { // its fields and its button are not hidden
+			maps.Copy(form, url.Values{"do": {do}, "name": {id}, "input": {`{"Cent":500}`}})
+		}
 		if _, _, body = submit(t, at, page, form); len(n.done) == 0 {
 			t.Errorf("%s: forcing it has done nothing:\n%s", do, body)
 		}

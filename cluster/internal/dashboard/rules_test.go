@@ -32,10 +32,8 @@ const (
 )
 
 var uses = map[string]use{
-	"task.run":        {role: "submit", subject: "name=t", notTwice: ownTests},
-	"workflow.run":    {role: "submit", subject: "name=t", notTwice: ownTests},
-	"job.again":       {role: "submit", subject: "name=ENDED", notTwice: ownTests},
-	"job.like":        {role: "submit", subject: "name=ENDED", notTwice: ownTests},
+	"task.run":        {role: "submit", typed: "name=t&queue=mail&input=5&force=true", wrong: "input={"},
+	"job.again":       {role: "submit", subject: "name=ENDED", typed: "input=5", wrong: "input={"},
 	"jobs.all":        {role: "submit", subject: "name=x&act=cancel&job=LATER"},
 	"job.fork":        {role: "operate", subject: "name=ENDED", notTwice: ownTests},
 	"job.retry":       {role: "operate", subject: "name=ENDED"},
@@ -299,7 +297,8 @@ func checkRoles(t *testing.T, roles []string, users map[string]user) {
 	for do, hasForm := range dashboard.ActionsWithForms() {
 		c := uses[do]
 		least := slices.Index(roles, c.role)
-		if hasForm && do != "decoder.set" && !offered["admin"][do] {
+		isRare := do == "decoder.set" || do == "job.again" // for an encoded value, and a job that has succeeded
+		if hasForm && !isRare && !offered["admin"][do] {
 			t.Errorf("no page leads to the form %s", do)
 		}
 		for rank, role := range roles {

@@ -35,12 +35,11 @@ func TestStart_SubmitsTheNameOnceForTwoClicks(t *testing.T) {
 	}
 }
 
-func TestRunAgain_KeepsARejectedInput(t *testing.T) {
-	_, at := serve(t)
-	form := url.Values{"do": {"job.again"}, "name": {id}, "input": {`{"a":`}}
-	status, _, body := submit(t, at, "form?do=job.again&name="+id, form)
-	if status != http.StatusConflict || !strings.Contains(body, "{&#34;a&#34;:</textarea>") {
-		t.Errorf("got status %d:\n%s", status, body)
+func TestRunAgain_RejectsACompensationJob(t *testing.T) {
+	n, at := serve(t)
+	status, _, body := submit(t, at, "queues", url.Values{"do": {"job.again"}, "name": {id}})
+	if status != http.StatusConflict || !strings.Contains(body, "compensation job cannot") || len(n.done) > 0 {
+		t.Errorf("got status %d and the calls %q:\n%s", status, n.done, body)
 	}
 }
 
