@@ -52,18 +52,19 @@ func startJob(ctx context.Context, f *form) (saver, error) {
 	}
 	isTask := unknown != nil || res.GetWorkflow().GetTask()
 	queue := strings.TrimSpace(f.sent.Get("queue"))
+	others, hasWorkers := f.otherQueues(ctx, name)
 	if isTask || nameField.Required {
 		in := bind(f, "queue", "Queue (only for a task)", new(string), line("the task's default"))
 		if !isTask && queue != "" {
 			in.Error = name + " is a workflow, whose steps have their own queues: leave this empty"
-		} else if others := f.otherQueues(ctx, name); isTask && others != nil {
+		} else if isTask && others != nil {
 			in.Label = "Queue (its workers serve " + strings.Join(firstOf(others, maxRows).Rows, ", ") + ")"
 			in.Hint = ""
 			in.Required = true
 		}
 	}
 	input, in := bindInput(f, res.GetWorkflow().GetExample())
-	if unknown != nil && name != "" { // its job would wait until a worker runs such a task
+	if unknown != nil && name != "" && !hasWorkers { // its job would wait until a worker runs such a task
 		f.doubt(nameField, unknown)
 	} else if f.r != nil {
 		f.doubt(in, checker.Check(statusview.TypedInput{Namespace: f.namespace, Name: name, Input: input}))
@@ -85,24 +86,25 @@ func startJob(ctx context.Context, f *form) (saver, error) {
 
 // otherQueues returns the queues of a task's workers if none of them serves its default queue. That
 // is usual for a step, which gets its queue from its workflow.
-func (f *form) otherQueues(ctx context.Context, task string) (queues []string) {
+func (f *form) otherQueues(ctx context.Context, task string) (queues []string, hasWorkers bool) {
 	res, _ := call(ctx, f.api.ListWorkers, &apiv1.ListWorkersRequest{Namespace: f.namespace, Consistency: stale})
 	for _, w := range res.GetWorkers() {
 		i := slices.IndexFunc(w.GetKinds(), func(k *apiv1.TaskKind) bool { return k.GetName() == task })
 		if i < 0 {
 			continue
 		}
+		hasWorkers = true
 		var defaults struct{ Queue string }
 		_ = json.Unmarshal([]byte(w.GetKinds()[i].GetDefaults()), &defaults) // there may be none
 		if serves(w, cmp.Or(defaults.Queue, "default")) {
-			return nil
+			return nil, true
 		}
 		for _, q := range w.GetQueues() {
 			queues = append(queues, q.GetQueue())
 		}
 	}
 	slices.Sort(queues)
-	return slices.Compact(queues)
+	return slices.Compact(queues), hasWorkers
 }
 
 // bindInput adds the field for a new job's input, and returns what the user saw in it. That is not
