@@ -44,3 +44,14 @@ func UnmatchedLimit(limit *apiv1.Limit, workers []*apiv1.Worker) string {
 	}
 	return note
 }
+
+// FindLimit returns the listed limit that setting l would change, or nil.
+func FindLimit(known *apiv1.ListLimitsResponse, l *apiv1.Limit) *apiv1.LimitStatus {
+	for _, status := range known.GetLimits() {
+		o := status.GetLimit()
+		if o.Scope == l.Scope && o.Name == l.Name && o.Kind == l.Kind && o.PerPartition == l.PerPartition {
+			return status
+		}
+	}
+	return nil
+}

@@ -83,3 +83,13 @@ func (m *Meter) Next(now *apiv1.Counters) *Rates {
 		Failures:  rate((*apiv1.Counters).GetFailures) + rate((*apiv1.Counters).GetCrashes),
 	}
 }
+
+// FindEndpoint returns the listed endpoint of a name, or nil.
+func FindEndpoint(known *apiv1.ListWebhooksResponse, name string) *apiv1.WebhookEndpointStatus {
+	for _, e := range known.GetEndpoints() {
+		if e.GetName() == name {
+			return e
+		}
+	}
+	return nil
+}

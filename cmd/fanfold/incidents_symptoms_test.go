@@ -136,7 +136,7 @@ func TestIncidents_SymptomsAreSevereWhateverTheirCause(t *testing.T) {
 			s.must(err)
 			time.Sleep(2 * time.Minute)
 			s.alerts("BACKED_UP", "latency target of 2")
-			s.contains(s.get("/ui/consequences?do=queue.purge&name=default"), "canceled in default", "Clear queue")
+			s.contains(s.get("/ui/form?do=queue.purge&name=default"), "canceled in default", "Clear queue")
 		},
 		"a hung job holds a key":    func(s *site) { playKey(s, s.line(behavior{Fault: "hang"}), "10 jobs behind") },
 		"a failing job holds a key": func(s *site) { playKey(s, s.line(behavior{Fault: "fail"}), "connection refused") },

@@ -181,6 +181,38 @@ func scriptPress(ts *testscript.TestScript, neg bool, args []string) {
 	})()`, func(got string) bool { return got == "pressed" })
 }
 
+// twice TEXT: sends the form of a button twice at once, as a double click does over a slow link if
+// the page's script does not stop it, and then reloads the page that both responses lead to.
+func scriptTwice(ts *testscript.TestScript, neg bool, args []string) {
+	b := ts.Value("browser").(*browser)
+	to, err := b.eval(fmt.Sprintf(`(async () => {
+		const button = [...document.querySelectorAll("main button")].find((e) => e.innerText.trim() === %q);
+		const send = () => fetch("do", { method: "POST", body: new URLSearchParams(new FormData(button.form, button)) });
+		const both = await Promise.all([send(), send()]);
+		return both.every((r) => r.ok && r.url === both[0].url) ? both[0].url : both[0].status + " " + both[1].status;
+	})()`, args[0]))
+	ts.Check(err)
+	_, page, ok := strings.Cut(to, "/ui/")
+	if !ok {
+		ts.Fatalf("the two responses have the statuses %s", to)
+	}
+	scriptOpen(ts, false, []string{page})
+}
+
+// filled NAME TEXT: waits until a field has a value.
+func scriptFilled(ts *testscript.TestScript, neg bool, args []string) {
+	ts.Value("browser").(*browser).until(ts, args[0]+" does not hold "+args[1],
+		fmt.Sprintf("document.getElementsByName(%q)[0].value", args[0]), func(got string) bool { return got == args[1] })
+}
+
+// bearer TOKEN: makes the browser send a token with every request.
+func scriptBearer(ts *testscript.TestScript, neg bool, args []string) {
+	b := ts.Value("browser").(*browser)
+	ts.Check(b.call("Network.enable", map[string]any{}, new(any)))
+	headers := map[string]any{"Authorization": "Bearer " + args[0]}
+	ts.Check(b.call("Network.setExtraHTTPHeaders", map[string]any{"headers": headers}, new(any)))
+}
+
 // types NAME TEXT: fills in a field.
 func scriptTypes(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)

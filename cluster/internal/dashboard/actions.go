@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/fanfold/fanfold/cluster/statusview"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -110,13 +111,14 @@ func init() { // the bulk actions refer to the table
 		"queue.resume":  on(handler.ResumeQueue, "name.queue", &apiv1.ResumeQueueRequest{}),
 		"queue.drain":   on(handler.DrainQueue, "name.queue", &apiv1.DrainQueueRequest{}),
 		"queue.undrain": on(handler.UndrainQueue, "name.queue", &apiv1.UndrainQueueRequest{}),
-		"queue.purge":   on(handler.PurgeQueue, "name.queue", &apiv1.PurgeQueueRequest{}),
-		"queue.delete":  on(handler.DeleteQueue, "name.queue", &apiv1.DeleteQueueRequest{}).then("queues"),
-		"queue.set":     edit(&apiv1.SetQueueRequest{}, setQueue, "Settings of queue NAME", "Set"),
-		"limit.create":  edit(&apiv1.SetLimitRequest{}, createLimit, "New limit", "Create"),
-		"limit.set":     edit(&apiv1.SetLimitRequest{}, setLimit, "Limit on NAME", "Change"),
-		"limit.pause":   edit(&apiv1.SetLimitRequest{}, pauseTask, "Pause a task", "Pause"),
-		"limit.delete":  by(&apiv1.DeleteLimitRequest{}, deleteLimit),
+		"queue.purge": cancelListed(on(handler.PurgeQueue, "name.queue", &apiv1.PurgeQueueRequest{}),
+			"Clear queue NAME", "Clear queue", statusview.Lister.PreviewPurge),
+		"queue.delete": on(handler.DeleteQueue, "name.queue", &apiv1.DeleteQueueRequest{}).then("queues"),
+		"queue.set":    edit(&apiv1.SetQueueRequest{}, setQueue, "Settings of queue NAME", "Set"),
+		"limit.create": edit(&apiv1.SetLimitRequest{}, createLimit, "New limit", "Create"),
+		"limit.set":    edit(&apiv1.SetLimitRequest{}, setLimit, "Limit on NAME", "Change"),
+		"limit.pause":  edit(&apiv1.SetLimitRequest{}, pauseTask, "Pause a task", "Pause"),
+		"limit.delete": by(&apiv1.DeleteLimitRequest{}, deleteLimit),
 
 		"schedule.create":   edit(&apiv1.SetScheduleRequest{}, createSchedule, "New schedule", "Create"),
 		"schedule.set":      edit(&apiv1.SetScheduleRequest{}, setSchedule, "Schedule NAME", "Change"),
@@ -127,7 +129,8 @@ func init() { // the bulk actions refer to the table
 		"schedule.delete":   on(handler.DeleteSchedule, "name", &apiv1.DeleteScheduleRequest{}).then("schedules"),
 
 		"batch.create": edit(&apiv1.CreateBatchRequest{}, createBatch, "New batch", "Create"),
-		"batch.cancel": on(handler.CancelBatch, "id", &apiv1.CancelBatchRequest{Reason: actionReason}),
+		"batch.cancel": cancelListed(on(handler.CancelBatch, "id", &apiv1.CancelBatchRequest{Reason: actionReason}),
+			"Cancel batch NAME", "Cancel batch", statusview.Lister.PreviewBatch),
 		"batch.close":  on(handler.CloseBatch, "id", &apiv1.CloseBatchRequest{}),
 		"batch.reopen": on(handler.ReopenBatch, "id", &apiv1.ReopenBatchRequest{}),
 		"batch.delete": on(handler.PurgeBatch, "id", &apiv1.PurgeBatchRequest{}).then("batches"),
@@ -170,7 +173,7 @@ func (f *frame) Allowed(all []string) []string {
 // actionOfPage returns the action for which a page exists, or "".
 func actionOfPage(page string, q url.Values) string {
 	return map[string]string{
-		"form": q.Get("do"), "consequences": q.Get("do"), "bulk": bulks[q.Get("do")].each,
+		"form": q.Get("do"), "bulk": bulks[q.Get("do")].each,
 		"retry": "job.retry", "fork": "job.fork", "start": "task.run",
 	}[page]
 }

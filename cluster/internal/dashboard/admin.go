@@ -17,10 +17,7 @@ import (
 
 func (d *dashboard) namespaces(ctx context.Context, _ url.Values, _ *pageState) (any, error) {
 	res, err := call(ctx, d.api.ListNamespaces, &apiv1.ListNamespacesRequest{Consistency: stale})
-	if err != nil {
-		return nil, err
-	}
-	return first(res.GetNamespaces()), nil
+	return first(res.GetNamespaces()), err
 }
 
 // setNamespace creates or changes the quotas of a namespace.
@@ -115,9 +112,6 @@ func (d *dashboard) audit(ctx context.Context, q url.Values, _ *pageState) (any,
 	v := &auditView{Who: q.Get("who"), Call: q.Get("call"), Text: q.Get("text")}
 	res, err := call(ctx, d.api.ListAudit, &apiv1.ListAuditRequest{Namespace: q.Get("namespace"), Who: v.Who, Call: v.Call, Text: v.Text,
 		PageSize: maxRows, PageToken: q.Get("after"), Consistency: stale})
-	if err != nil {
-		return nil, err
-	}
 	v.Deeds, v.Next = res.GetDeeds(), res.GetNextPageToken()
-	return v, nil
+	return v, err
 }

@@ -7,19 +7,10 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-type batchesView struct {
-	Batches []*apiv1.Batch
-	Next    string
-}
-
 func (d *dashboard) batches(ctx context.Context, q url.Values, _ *pageState) (any, error) {
-	res, err := call(ctx, d.api.ListBatches, &apiv1.ListBatchesRequest{
+	return call(ctx, d.api.ListBatches, &apiv1.ListBatchesRequest{
 		Namespace: q.Get("namespace"), PageSize: maxRows, PageToken: q.Get("after"), Stale: true,
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &batchesView{res.GetBatches(), res.GetNextPageToken()}, nil
 }
 
 type batchView struct {
@@ -36,10 +27,7 @@ func (d *dashboard) batch(ctx context.Context, q url.Values, _ *pageState) (any,
 	jobs, err := call(ctx, d.api.ListBatchJobs, &apiv1.ListBatchJobsRequest{
 		Id: q.Get("id"), Namespace: q.Get("namespace"), PageSize: maxRows, PageToken: q.Get("after"), Stale: true,
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &batchView{res.GetBatch(), jobs.GetJobs(), jobs.GetNextPageToken()}, nil
+	return &batchView{res.GetBatch(), jobs.GetJobs(), jobs.GetNextPageToken()}, err
 }
 
 // createBatch creates an open batch, to which applications add jobs by its ID.

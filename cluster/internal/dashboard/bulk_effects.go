@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/internal/humanize"
 	"github.com/fanfold/fanfold/cluster/statusview"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -32,42 +33,32 @@ func callWithin[Q, R any](
 	}
 }
 
-// listedActions has the buttons that cancel jobs which no filter selects.
-var listedActions = map[string]struct {
-	button  string
-	preview func(l statusview.Lister, namespace, name string) (*statusview.Preview, error)
-}{
-	"queue.purge":  {"Clear queue", statusview.Lister.PreviewPurge},
-	"batch.cancel": {"Cancel batch", statusview.Lister.PreviewBatch},
-}
-
-// previewListed previews one of listedActions. If that fails, its consequences say so.
-func (d *dashboard) previewListed(ctx context.Context, form url.Values) *statusview.Preview {
-	const listTimeout = bulkCountTimeout / 2 // leaves time to examine the jobs
-	p, _ := listedActions[form.Get("do")].preview(statusview.Lister{
-		Jobs:      callWithin(ctx, listTimeout, d.api.ListJobs),
-		Queues:    callWithin(ctx, listTimeout, d.api.ListQueues),
-		BatchJobs: callWithin(ctx, listTimeout, d.api.ListBatchJobs),
-		Preview:   d.previewCall(ctx),
-	}, form.Get("namespace"), form.Get("name"))
-	return p
-}
-
-type consequencesView struct {
-	*statusview.Preview
-	Do, Name, Button, Back string
-}
-
-// consequences shows the confirmation for one of listedActions.
-func (d *dashboard) consequences(ctx context.Context, q url.Values, _ *pageState) (any, error) {
-	action, ok := listedActions[q.Get("do")]
-	if !ok || q.Get("name") == "" {
-		return nil, notFound("unknown action")
-	}
-	return &consequencesView{
-		Preview: d.previewListed(ctx, q), Do: q.Get("do"), Name: q.Get("name"), Button: action.button,
-		Back: d.back(q.Get("back")),
-	}, nil
+// cancelListed returns the form that cancels the jobs of a queue or a batch, which no filter selects.
+func cancelListed(a action, title, button string,
+	preview func(l statusview.Lister, namespace, name string) (*statusview.Preview, error),
+) action {
+	return edit(a.request, func(ctx context.Context, f *form) (saver, error) {
+		const listTimeout = bulkCountTimeout / 2 // leaves time to examine the jobs
+		p, _ := preview(statusview.Lister{       // if that fails, its consequences say so
+			Jobs:      callWithin(ctx, listTimeout, f.api.ListJobs),
+			Queues:    callWithin(ctx, listTimeout, f.api.ListQueues),
+			BatchJobs: callWithin(ctx, listTimeout, f.api.ListBatchJobs),
+			Preview:   f.previewCall(ctx),
+		}, f.namespace, f.name)
+		f.Notes = []string{"At least " + humanize.Plural(p.Jobs, "job") + " will be canceled in " + f.name +
+			", and any that arrive before you confirm. This cannot be undone."}
+		for _, c := range p.Consequences() {
+			if c.Harmful {
+				bind(f, "accept:"+c.Kind, "I accept that "+c.Text+".", new(bool), checkbox).Required = true
+			} else {
+				f.Notes = append(f.Notes, "Note that "+c.Text+".")
+			}
+		}
+		return func(ctx context.Context) error {
+			_, err := a.run(f.dashboard, ctx, f.sent)
+			return err
+		}, nil
+	}, title, button)
 }
 
 // previewJobs previews an action on some jobs. If that fails, its consequences say so.
@@ -88,22 +79,11 @@ var confirmedActions = map[string]string{
 // confirmationFor returns the page that asks for the consequences of a button, or "" if the
 // form has accepted all that there are now.
 func (d *dashboard) confirmationFor(ctx context.Context, form url.Values) (page string) {
-	f := filter{Namespace: form.Get("namespace")}
-	var p *statusview.Preview
-	switch do := confirmedActions[form.Get("do")]; {
-	case do != "":
-		p = d.previewJobs(ctx, bulks[do], f.Namespace, form.Get("name"))
-		page = f.Address("bulk", "do", do, "selected", "1", "job", form.Get("name"))
-	case listedActions[form.Get("do")].preview != nil:
-		p = d.previewListed(ctx, form)
-		page = f.Address("consequences", "do", form.Get("do"), "name", form.Get("name"), "back", form.Get("back"))
-	default:
+	f, do, id := filter{Namespace: form.Get("namespace")}, confirmedActions[form.Get("do")], form.Get("name")
+	if do == "" || checkAccepted(d.previewJobs(ctx, bulks[do], f.Namespace, id), form) == nil {
 		return ""
 	}
-	if checkAccepted(p, form) != nil {
-		return page
-	}
-	return ""
+	return f.Address("bulk", "do", do, "selected", "1", "job", id)
 }
 
 // checkAccepted rejects a form that has not accepted each kind of harmful consequence in a fresh

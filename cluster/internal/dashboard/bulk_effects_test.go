@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/http"
 	"net/url"
 	"strings"
 	"testing"
@@ -44,15 +45,23 @@ func TestBulk_AsksForEachConsequence(t *testing.T) {
 
 func TestBatchCancel_AsksForEachConsequence(t *testing.T) {
 	d := &dashboard{api: new(familyNode)}
-	form := url.Values{"do": {"batch.cancel"}, "name": {"b"}}
-	for _, kind := range []string{statusview.Compensated, statusview.ParentFails} {
-		if page := d.confirmationFor(t.Context(), form); page != "consequences?do=batch.cancel&name=b" {
-			t.Errorf("%v leads to %q", form, page)
+	sent := url.Values{"do": {"batch.cancel"}, "name": {"b"}}
+	acts := func() bool {
+		f := d.newForm(sent)
+		f.r = new(http.Request)
+		if _, err := f.open(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-		form.Add("accept", kind)
+		return f.submit(t.Context(), func(context.Context) error { return nil })
 	}
-	if page := d.confirmationFor(t.Context(), form); page != "" {
-		t.Errorf("consent leads to %q", page)
+	for _, kind := range []string{statusview.Compensated, statusview.ParentFails} {
+		if acts() {
+			t.Errorf("%v is enough", sent)
+		}
+		sent.Set("accept:"+kind, "true")
+	}
+	if !acts() {
+		t.Error("consent is not enough")
 	}
 }
 

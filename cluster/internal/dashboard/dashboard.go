@@ -6,7 +6,6 @@ import (
 	"context"
 	"embed"
 	"html/template"
-	"io/fs"
 	"net/http"
 	"net/url"
 	"strings"
@@ -107,54 +106,44 @@ type dashboard struct {
 
 // New returns the handler for the URLs under Path. api is the node's own API.
 func New(api apiv1connect.FanfoldHandler) http.Handler {
-	d := &dashboard{api: api, client: localClient(api), live: make(chan struct{}, maxLiveStreams), pages: map[string]page{}}
-	for _, p := range []struct {
-		name string
-		page page
-	}{
-		{"overview", page{"Overview", d.overview, "overview"}},
-		{"jobs", page{"Jobs", d.jobs, "jobs"}},
-		{"job", page{"Job", d.job, "jobs"}},
-		{"task", page{"Task", d.task, "jobs"}},
-		{"map", page{"Map", d.items, "jobs"}},
-		{"bulk", page{"Bulk action", d.bulk, "jobs"}},
-		{"consequences", page{"Consequences", d.consequences, "jobs"}},
-		{"bulks", page{"Bulk operations", d.bulkOperations, "jobs"}},
-		{"start", page{"Start a job", d.start, "jobs"}},
-		{"retry", page{"Retry job", d.retry, "jobs"}},
-		{"fork", page{"Fork job", d.fork, "jobs"}},
-		{"form", page{"Form", d.openForm, "overview"}},
-		{"errors", page{"Errors", d.errorGroups, "errors"}},
-		{"deadjobs", page{"Failed jobs", d.deadJobs, "errors"}},
-		{"queues", page{"Queues", d.queues, "queues"}},
-		{"queue", page{"Queue", d.queue, "queues"}},
-		{"workflows", page{"Workflows", d.workflows, "workflows"}},
-		{"workflow", page{"Workflow", d.workflow, "workflows"}},
-		{"tasktypes", page{"Tasks", d.taskTypes, "tasktypes"}},
-		{"tasktype", page{"Task type", d.taskType, "tasktypes"}},
-		{"workers", page{"Workers", d.workers, "workers"}},
-		{"versions", page{"Workflow versions", d.versions, "jobs"}},
-		{"limits", page{"Limits", d.limits, "limits"}},
-		{"schedules", page{"Schedules", d.schedules, "schedules"}},
-		{"schedule", page{"Schedule", d.schedule, "schedules"}},
-		{"batches", page{"Batches", d.batches, "batches"}},
-		{"batch", page{"Batch", d.batch, "batches"}},
-		{"webhooks", page{"Webhooks", d.webhooks, "webhooks"}},
-		{"deliveries", page{"Deliveries", d.deliveries, "webhooks"}},
-		{"delivery", page{"Delivery", d.delivery, "webhooks"}},
-		{"namespaces", page{"Namespaces", d.namespaces, "namespaces"}},
-		{"cluster", page{"Cluster", d.cluster, "cluster"}},
-		{"tokens", page{"Tokens", d.tokens, "cluster"}},
-		{"audit", page{"Audit log", d.audit, "cluster"}},
-	} {
-		d.pages[p.name] = p.page
-	}
-	files, err := fs.Sub(assets, "assets")
-	if err != nil {
-		panic(err) // the directory is embedded
+	d := &dashboard{api: api, client: localClient(api), live: make(chan struct{}, maxLiveStreams)}
+	d.pages = map[string]page{
+		"overview":   {"Overview", d.overview, "overview"},
+		"jobs":       {"Jobs", d.jobs, "jobs"},
+		"job":        {"Job", d.job, "jobs"},
+		"task":       {"Task", d.task, "jobs"},
+		"map":        {"Map", d.items, "jobs"},
+		"bulk":       {"Bulk action", d.bulk, "jobs"},
+		"bulks":      {"Bulk operations", d.bulkOperations, "jobs"},
+		"start":      {"Start a job", d.start, "jobs"},
+		"retry":      {"Retry job", d.retry, "jobs"},
+		"fork":       {"Fork job", d.fork, "jobs"},
+		"form":       {"Form", d.openForm, "overview"},
+		"errors":     {"Errors", d.errorGroups, "errors"},
+		"deadjobs":   {"Failed jobs", d.deadJobs, "errors"},
+		"queues":     {"Queues", d.queues, "queues"},
+		"queue":      {"Queue", d.queue, "queues"},
+		"workflows":  {"Workflows", d.workflows, "workflows"},
+		"workflow":   {"Workflow", d.workflow, "workflows"},
+		"tasktypes":  {"Tasks", d.taskTypes, "tasktypes"},
+		"tasktype":   {"Task type", d.taskType, "tasktypes"},
+		"workers":    {"Workers", d.workers, "workers"},
+		"versions":   {"Workflow versions", d.versions, "jobs"},
+		"limits":     {"Limits", d.limits, "limits"},
+		"schedules":  {"Schedules", d.schedules, "schedules"},
+		"schedule":   {"Schedule", d.schedule, "schedules"},
+		"batches":    {"Batches", d.batches, "batches"},
+		"batch":      {"Batch", d.batch, "batches"},
+		"webhooks":   {"Webhooks", d.webhooks, "webhooks"},
+		"deliveries": {"Deliveries", d.deliveries, "webhooks"},
+		"delivery":   {"Delivery", d.delivery, "webhooks"},
+		"namespaces": {"Namespaces", d.namespaces, "namespaces"},
+		"cluster":    {"Cluster", d.cluster, "cluster"},
+		"tokens":     {"Tokens", d.tokens, "cluster"},
+		"audit":      {"Audit log", d.audit, "cluster"},
 	}
 	mux := http.NewServeMux()
-	mux.Handle("GET "+Path+"assets/", http.StripPrefix(Path+"assets/", http.FileServerFS(files)))
+	mux.Handle("GET "+Path+"assets/", http.StripPrefix(Path, http.FileServerFS(assets)))
 	mux.HandleFunc("GET "+Path+"{$}", func(w http.ResponseWriter, _ *http.Request) { redirect(w, "overview", http.StatusFound) })
 	mux.HandleFunc("GET "+Path+"{page}", d.get)
 	own := http.NewCrossOriginProtection()
@@ -202,6 +191,13 @@ type frame struct {
 
 	status  int // HTTP status; 0 means 200
 	permits func(request proto.Message) bool
+}
+
+// Content renders the template that has the page's name.
+func (f *frame) Content() (template.HTML, error) {
+	var out strings.Builder
+	err := parsedTemplates().ExecuteTemplate(&out, f.Name, f)
+	return template.HTML(out.String()), err // the template has escaped it
 }
 
 type link struct {

@@ -19,8 +19,5 @@ func (d *dashboard) deadJobs(ctx context.Context, q url.Values, _ *pageState) (a
 		Namespace: q.Get("namespace"), Filter: &apiv1.DeadFilter{Fingerprint: q.Get("error")}, PageSize: maxRows,
 		PageToken: q.Get("after"), Consistency: stale,
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &deadJobsView{res.GetJobs(), res.GetNextPageToken(), q.Get("error")}, nil
+	return &deadJobsView{res.GetJobs(), res.GetNextPageToken(), q.Get("error")}, err
 }

@@ -1,3 +1,5 @@
+//go:build full
+
 package dashboard
 
 // ActionsWithForms returns the table of actions, and whether each has a form.

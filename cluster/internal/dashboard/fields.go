@@ -48,6 +48,9 @@ func bind[T any](f *form, name, label string, to *T, c codec[T]) *field {
 	}
 	var value T
 	if text := strings.TrimSpace(typed); text != "" {
+		if in.Kind == "area" { // a fairness key may begin with a space
+			text = typed
+		}
 		var err error
 		if value, err = c.parse(text); err != nil {
 			in.Error = err.Error()
@@ -134,7 +137,7 @@ var names = codec[[]string]{
 // instant is in UTC, like all times in the dashboard.
 var instant = codec[int64]{
 	field{Kind: "datetime-local"},
-	unlessZero(func(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05") }),
+	unlessZero(func(ms int64) string { return time.UnixMilli(ms).UTC().Format(timeField) }),
 	parseTime,
 }
 

@@ -5,7 +5,6 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
-	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -49,14 +48,10 @@ func (f filter) Values() url.Values {
 			q.Set(name, value)
 		}
 	}
-	if f.Errors {
-		q.Set("errors", "1")
-	}
-	if f.Waiting {
-		q.Set("waiting", "1")
-	}
-	if f.Delayed {
-		q.Set("delayed", "1")
+	for name, isSet := range map[string]bool{"errors": f.Errors, "waiting": f.Waiting, "delayed": f.Delayed} {
+		if isSet {
+			q.Set(name, "1")
+		}
 	}
 	return q
 }
@@ -115,17 +110,9 @@ func (f filter) times() (*apiv1.JobTime, error) {
 	}
 	var ms [2]int64
 	for i, text := range []string{f.Since, f.Until} {
-		if text == "" {
-			continue
-		}
-		at, err := time.Parse(timeField, text)
-		if err != nil {
-			at, err = time.Parse(timeField, text+":00")
-		}
-		if err != nil || at.UnixMilli() <= 0 {
+		if ms[i], _ = parseTime(text); text != "" && ms[i] <= 0 {
 			return nil, notFound("invalid time " + text + ": use a form such as 2026-01-02T15:04:05, in UTC")
 		}
-		ms[i] = at.UnixMilli()
 	}
 	return &apiv1.JobTime{SinceMs: ms[0], UntilMs: ms[1], Of: f.Time}, nil
 }

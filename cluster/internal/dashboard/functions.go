@@ -59,13 +59,8 @@ var functions = template.FuncMap{
 	"state":  statusview.JobState,
 	"shard":  statusview.ShardName,
 	"lower":  strings.ToLower,
-	"are": func(jobs uint64) string {
-		if jobs == 1 {
-			return "1 job will be"
-		}
-		return fmt.Sprintf("%d jobs will be", jobs)
-	},
-	"rate": func(n float64) string { return fmt.Sprintf("%.1f", n) },
+	"plural": humanize.Plural,
+	"rate":   func(n float64) string { return fmt.Sprintf("%.1f", n) },
 	"part": func(n, of uint64) string {
 		if of == 0 {
 			return "0"
@@ -86,28 +81,23 @@ var functions = template.FuncMap{
 		}
 		return strings.Join(names[:min(len(names), 20)], ", ")
 	},
-	"size":      humanize.Bytes,
-	"join":      func(names []string) string { return strings.Join(names, ", ") },
-	"link":      address,
-	"retention": describeRetention,
-	"ahead":     stepsAhead,
+	"size":  humanize.Bytes,
+	"join":  func(names []string) string { return strings.Join(names, ", ") },
+	"link":  address,
+	"ahead": stepsAhead,
 	// button builds the argument of the template button. fields are extra pairs of name and value.
 	"button": func(f *frame, do, name, text, ask string, fields ...any) map[string]any {
 		more := url.Values{"do": {do}, "name": {name}, "namespace": {f.Namespace}, "back": {f.Back}}
 		for pair := range slices.Chunk(fields, 2) {
 			more.Set(fmt.Sprint(pair[0]), fmt.Sprint(pair[1]))
 		}
-		b := map[string]any{"Frame": f, "Do": do, "Text": text, "Ask": ask, "Fields": more, "Cancels": cancelLabels[do]}
+		b := map[string]any{"Frame": f, "Do": do, "Text": text, "Ask": ask, "Fields": more}
 		if actions[do].edit != nil {
 			b["Href"] = "form?" + more.Encode()
 		}
 		return b
 	},
 }
-
-// cancelLabels has the buttons that confirm a cancellation. One that says only "Cancel" looks like
-// the way out of its question.
-var cancelLabels = map[string]string{"job.cancel": "Cancel job", "batch.cancel": "Cancel batch"}
 
 // address returns the relative URL of a page with a query, given as pairs of name and value. Empty
 // values are omitted.

@@ -152,13 +152,12 @@ func rollJobs(_ context.Context, f *form) (saver, error) {
 func setMap(ctx context.Context, f *form) (saver, error) {
 	j, err := f.job(ctx)
 	q := &apiv1.SetMapRequest{Id: f.name, Namespace: f.namespace, Step: f.param("step")}
-	at := slices.IndexFunc(j.GetSteps(), func(s *apiv1.StepStatus) bool { return s.GetName() == q.Step })
-	if at < 0 {
-		return nil, cmp.Or(err, notFound("the job has no such step"))
+	s, unknown := stepOf(j, q.Step)
+	if unknown != nil {
+		return nil, cmp.Or(err, unknown)
 	}
 	f.edits("")
 	f.Notes = []string{"Running items of step " + q.Step + " are not interrupted."}
-	s := j.GetSteps()[at]
 	if bind(f, "parallel", "Maximum parallel items", &s.MaxParallel, number[uint32]("")).isChanged {
 		q.MaxParallel = &s.MaxParallel
 	}

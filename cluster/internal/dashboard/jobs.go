@@ -260,8 +260,6 @@ func (d *dashboard) extend(
 }
 
 func (d *dashboard) versions(ctx context.Context, q url.Values, state *pageState) (any, error) {
-	began := time.Now()
-	res, err := call(ctx, d.api.ListVersions, &apiv1.ListVersionsRequest{Namespace: q.Get("namespace"), Workflow: q.Get("workflow"), Consistency: stale})
-	state.recordCost(time.Since(began))
-	return res, err
+	defer state.timed()()
+	return call(ctx, d.api.ListVersions, &apiv1.ListVersionsRequest{Namespace: q.Get("namespace"), Workflow: q.Get("workflow"), Consistency: stale})
 }

@@ -103,17 +103,14 @@ func createLimit(ctx context.Context, f *form) (saver, error) {
 
 func setLimit(ctx context.Context, f *form) (saver, error) {
 	known, err := call(ctx, f.api.ListLimits, &apiv1.ListLimitsRequest{Namespace: f.namespace})
-	id := limitOf(f.param)
-	for _, status := range known.GetLimits() {
-		l := status.GetLimit()
-		if l.Scope == id.Scope && l.Name == id.Name && l.Kind == id.Kind && l.PerPartition == id.PerPartition {
-			f.Notes = []string{"This " + strings.ToLower(l.Kind) + " limit now allows " + describeLimit(l) + "."}
-			bindLimit(f, l)
-			q := &apiv1.SetLimitRequest{Limit: l, ExpectedRevision: f.edits(status.GetRevision())}
-			return saving(f.api.SetLimit, q), nil
-		}
+	old := statusview.FindLimit(known, limitOf(f.param))
+	if old == nil {
+		return nil, cmp.Or(err, notFound("there is no such limit"))
 	}
-	return nil, cmp.Or(err, notFound("there is no such limit"))
+	f.Notes = []string{"This " + strings.ToLower(old.Limit.Kind) + " limit now allows " + describeLimit(old.Limit) + "."}
+	bindLimit(f, old.Limit)
+	q := &apiv1.SetLimitRequest{Limit: old.Limit, ExpectedRevision: f.edits(old.GetRevision())}
+	return saving(f.api.SetLimit, q), nil
 }
 
 func pauseTask(_ context.Context, f *form) (saver, error) {

@@ -217,8 +217,5 @@ func (d *dashboard) taskTypes(ctx context.Context, q url.Values, state *pageStat
 
 func (d *dashboard) queues(ctx context.Context, q url.Values, _ *pageState) (any, error) {
 	res, err := call(ctx, d.api.ListQueues, &apiv1.ListQueuesRequest{Namespace: q.Get("namespace"), Consistency: stale})
-	if err != nil {
-		return nil, err
-	}
-	return first(statusview.FullestQueues(res.GetQueues())), nil
+	return first(statusview.FullestQueues(res.GetQueues())), err
 }

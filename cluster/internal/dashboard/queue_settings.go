@@ -5,11 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"slices"
-	"strconv"
-	"strings"
 
-	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/units"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -26,15 +23,9 @@ func setQueue(ctx context.Context, f *form) (saver, error) {
 	s.StartedFirst = new(s.GetStartedFirst())
 	bind(f, "latency", "Latency target: alert after a wait of", s.LatencyTargetMs, duration("default"))
 	bind(f, "order", "Serve started jobs first, instead of first in, first out", s.StartedFirst, checkbox)
-	ageing, plain := duration("1m"), duration("")
-	ageing.format = func(ms int64) string { return map[bool]string{true: "off", false: plain.format(ms)}[ms < 0] }
-	ageing.parse = func(text string) (int64, error) {
-		if text == "off" {
-			return -1, nil
-		}
-		return plain.parse(text)
-	}
+	ageing := codec[int64]{field{Kind: "text", Hint: "1m"}, units.FormatAgeing, units.ParseAgeing}
 	bind(f, "ageing", "Priority aging: wait per level, or off", s.AgeingMs, ageing)
+	weights := codec[map[string]uint32]{field{Kind: "area"}, units.FormatWeights, units.ParseWeights}
 	var changed map[string]uint32
 	if all := s.Weights; bind(f, "weight", "Weights, one FAIRNESS-KEY=N per line", &all, weights).isChanged {
 		changed = map[string]uint32{}
@@ -70,40 +61,4 @@ func bindRetention(f *form, state string, keep *apiv1.Retention, have *apiv1.Job
 		f.Warnings = append(f.Warnings, fmt.Sprintf(
 			"This deletes about %d of the %d %s jobs, oldest first. It cannot be undone.", over, have.GetJobs(), state))
 	}
-}
-
-var weights = codec[map[string]uint32]{
-	field{Kind: "area"},
-	func(all map[string]uint32) (text string) {
-		for _, key := range slices.Sorted(maps.Keys(all)) {
-			text += fmt.Sprintf("%s=%d\n", key, all[key])
-		}
-		return text
-	},
-	func(text string) (map[string]uint32, error) {
-		all := map[string]uint32{}
-		for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\r' || r == '\n' }) {
-			key, weight, _ := strings.CutLast(line, "=")
-			n, err := strconv.ParseUint(strings.TrimSpace(weight), 10, 32)
-			if err != nil {
-				return nil, fmt.Errorf("%.100q is not FAIRNESS-KEY=N", line)
-			}
-			all[key] = uint32(n)
-		}
-		return all, nil
-	},
-}
-
-func describeRetention(r *apiv1.Retention) string {
-	text := "for the default time"
-	if r.GetAgeMs() != 0 {
-		text = "for " + humanize.Millis(r.GetAgeMs())
-	}
-	if r.GetCount() != 0 {
-		text += ", at most " + humanize.Plural(r.GetCount(), "job")
-	}
-	if r.GetBytes() != 0 {
-		text += ", at most " + humanize.Bytes(r.GetBytes())
-	}
-	return text
 }

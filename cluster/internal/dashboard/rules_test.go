@@ -1,15 +1,23 @@
+//go:build full
+
 package dashboard_test
 
 import (
+	"context"
+	"html"
 	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/fanfold/fanfold/cluster/internal/dashboard"
+	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/durable"
 )
 
 // use says how to try an action in the namespace that inNamespace fills. Values are queries.
@@ -75,11 +83,11 @@ var uses = map[string]use{
 	"queue.resume":  {role: "operate", subject: "name=mail", notTwice: needsState},
 	"queue.drain":   {role: "operate", subject: "name=mail"},
 	"queue.undrain": {role: "operate", subject: "name=mail", notTwice: needsState},
-	"queue.purge":   {role: "operate", subject: "name=mail&accept=unknown", notTwice: guardedOnly},
+	"queue.purge":   {role: "operate", subject: "name=mail"},
 	"queue.delete":  {role: "operate", subject: "name=mail", notTwice: needsState},
 	"queue.set": {role: "operate", subject: "name=mail", wrong: "ageing=3x", edits: [][2]string{
 		{"latency=", "queue.mail.latencyTargetMs"}, {"order=", "queue.mail.startedFirst"},
-		{"ageing=5s", "queue.mail.ageingMs"}, {"weight=%3D2", "queue.mail.weights. a=b"},
+		{"ageing=5s", "queue.mail.ageingMs"}, {"weight= a%3Db%3D3", "queue.mail.weights."},
 		{"jobs=5", "queue.mail.budget.jobs"}, {"bytes=", "queue.mail.budget.bytes"},
 		{"succeeded_age=1d", "queue.mail.success.ageMs"}, {"succeeded_count=5", "queue.mail.success.count"},
 		{"succeeded_bytes=1MB", "queue.mail.success.bytes"}, {"failed_age=", "queue.mail.failure.ageMs"},
@@ -165,6 +173,7 @@ func TestRules(t *testing.T) {
 	t.Run("roles", func(t *testing.T) { checkRoles(t, roles, users) })
 	t.Run("retention", func(t *testing.T) { checkRetention(open.inNamespace(t, "retention")) })
 	t.Run("waits", func(t *testing.T) { checkWaits(open.inNamespace(t, "waits")) })
+	t.Run("a function's waits", func(t *testing.T) { checkFunctionWaits(t, open) })
 	for do, hasForm := range dashboard.ActionsWithForms() {
 		c, ok := uses[do]
 		if !ok {
@@ -341,6 +350,9 @@ func checkFirstToken(t *testing.T, u user) user {
 }
 
 func checkRetention(u user) {
+	if p := u.open("queue.purge", "name=mail", true); !strings.Contains(p.text, "1 job will be canceled") {
+		u.Errorf("clearing the queue does not count its jobs:\n%s", p.text)
+	}
 	before := u.state()
 	asked := u.send(u.open("queue.set", "name=mail", true), "canceled_count=1")
 	if !strings.Contains(asked.text, "deletes about 1 of the 2 canceled jobs") || changes(before, u.state()) != nil {
@@ -371,4 +383,47 @@ func checkWaits(u user) {
 	if paths := changes(before, u.state()); paths != nil {
 		u.Errorf("a late answer has changed %q", paths)
 	}
+}
+
+// checkFunctionWaits answers a paused function twice. Its first answer is still buffered then.
+func checkFunctionWaits(t *testing.T, u user) {
+	ok := sdk.NewSignal[bool]("ok")
+	asks := durable.Define("asks", func(ctx context.Context, _ int) (bool, error) {
+		if _, err := durable.Receive(ctx, ok, time.Hour); err != nil {
+			return false, err
+		}
+		return durable.Receive(ctx, ok, time.Hour)
+	})
+	client := must(sdk.NewClient(sdk.ClientConfig{Addresses: []string{u.address}, Token: u.token}))
+	defer client.Close()
+	worker := sdk.NewWorker(client, sdk.WorkerConfig{})
+	worker.Register(asks)
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { _ = worker.Run(ctx) })
+	defer running.Wait()
+	defer stop()
+	id := must(asks.Submit(ctx, client, 1)).ID()
+	link := regexp.MustCompile(`href="form\?([^"]*job.signal[^"]*)"`)
+	nextForm := func(old string) string {
+		for {
+			if m := link.FindStringSubmatch(u.get("job?id=" + id).text); m != nil && html.UnescapeString(m[1]) != old {
+				return html.UnescapeString(m[1])
+			}
+		}
+	}
+	u.T = t
+	subject := nextForm("")
+	first, second := u.open("job.signal", subject, true), u.open("job.signal", subject, true)
+	must(u.api().PauseJob(ctx, &apiv1.PauseJobRequest{Id: id}))
+	u.finish(first, "input=true")
+	if p := u.send(second, "input=true"); p.status != http.StatusConflict {
+		t.Errorf("beside a buffered answer: status %d", p.status)
+	}
+	must(u.api().ResumeJob(ctx, &apiv1.ResumeJobRequest{Id: id}))
+	next := nextForm(subject)
+	if p := u.send(second, "input=true"); p.status != http.StatusConflict {
+		t.Errorf("during the next wait: status %d", p.status)
+	}
+	u.finish(u.open("job.signal", next, true), "input=false")
 }

@@ -1,3 +1,5 @@
+//go:build full
+
 package dashboard_test
 
 import (
@@ -186,14 +188,16 @@ func (u user) inNamespace(t *testing.T, ns string) user {
 	u.T, u.namespace, u.ids = t, ns, map[string]string{}
 	ctx, api := t.Context(), u.api()
 	in := func(doc string) *apiv1.Value { return &apiv1.Value{Inline: []byte(doc)} }
+	u.ids["BATCH"] = must(api.CreateBatch(ctx, &apiv1.CreateBatchRequest{Namespace: ns, Name: "old"})).GetId()
 	jobs := must(api.SubmitJobs(ctx, &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{
 		{Namespace: ns, Graph: []byte(oneTask), Input: in(`{"n":1.50}`), NotBeforeMs: 4_000_000_000_123},
 		{Namespace: ns, Graph: []byte(twoWaits), Input: in("1")},
 		{Namespace: ns, Graph: []byte(oneMap), Input: in("[1,2]")},
 		{Namespace: ns, Graph: []byte(oneTask), Input: in("1")},
 		{Namespace: ns, Graph: []byte(oneTask), Input: in("2")},
+		{Namespace: ns, Graph: []byte(oneTask), Input: in("3"), Options: &apiv1.JobOptions{Batch: u.ids["BATCH"]}},
 	}})).GetResults()
-	for i, placeholder := range []string{"LATER", "ASKS", "MAP", "ENDED", "OTHER"} {
+	for i, placeholder := range []string{"LATER", "ASKS", "MAP", "ENDED", "OTHER", "QUEUED"} {
 		if u.ids[placeholder] = jobs[i].GetId(); jobs[i].GetError() != nil {
 			t.Fatal(jobs[i].GetError())
 		}
@@ -202,7 +206,6 @@ func (u user) inNamespace(t *testing.T, ns string) user {
 	must(api.CancelJob(ctx, &apiv1.CancelJobRequest{Namespace: ns, Id: u.ids["OTHER"]}))
 	asks := must(api.GetJob(ctx, &apiv1.GetJobRequest{Namespace: ns, Id: u.ids["ASKS"]}))
 	u.ids["WAIT"] = fmt.Sprint(asks.GetJob().GetSteps()[0].GetWait())
-	u.ids["BATCH"] = must(api.CreateBatch(ctx, &apiv1.CreateBatchRequest{Namespace: ns, Name: "old"})).GetId()
 	keep := &apiv1.Retention{AgeMs: 90*86_400_000 + 1, Count: 77, Bytes: 1_234_567}
 	must(api.SetQueue(ctx, &apiv1.SetQueueRequest{
 		Name: &apiv1.QueueName{Namespace: ns, Queue: "mail"},

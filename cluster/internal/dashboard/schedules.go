@@ -14,19 +14,10 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-type schedulesView struct {
-	Schedules []*apiv1.ScheduleStatus
-	Next      string
-}
-
 func (d *dashboard) schedules(ctx context.Context, q url.Values, _ *pageState) (any, error) {
-	res, err := call(ctx, d.api.ListSchedules, &apiv1.ListSchedulesRequest{
+	return call(ctx, d.api.ListSchedules, &apiv1.ListSchedulesRequest{
 		Namespace: q.Get("namespace"), PageSize: maxRows, PageToken: q.Get("after"), Consistency: stale,
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &schedulesView{Schedules: res.GetSchedules(), Next: res.GetNextPageToken()}, nil
 }
 
 type scheduleView struct {

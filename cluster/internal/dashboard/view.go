@@ -36,11 +36,7 @@ func firstOf[T any](all []T, limit int) lines[T] {
 
 // call calls a method of the node's own API.
 func call[Q, R any](ctx context.Context, f func(context.Context, *Q) (*R, error), q *Q) (*R, error) {
-	res, err := f(ctx, q)
-	if err != nil {
-		return nil, err
-	}
-	return res, nil
+	return f(ctx, q)
 }
 
 // errorText returns an error's message without its Connect code.

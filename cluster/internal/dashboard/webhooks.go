@@ -6,6 +6,7 @@ import (
 	"context"
 	"net/url"
 
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/webhook"
@@ -33,26 +34,14 @@ func (d *dashboard) deliveries(ctx context.Context, q url.Values, _ *pageState) 
 	}
 	v.Deliveries, v.Next = res.GetDeliveries(), res.GetNextPageToken()
 	known, err := call(ctx, d.api.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: q.Get("namespace"), Consistency: stale})
-	v.Of = endpointIn(known, v.Endpoint)
+	v.Of = statusview.FindEndpoint(known, v.Endpoint)
 	return v, err
-}
-
-func endpointIn(known *apiv1.ListWebhooksResponse, name string) *apiv1.WebhookEndpointStatus {
-	for _, e := range known.GetEndpoints() {
-		if e.GetName() == name {
-			return e
-		}
-	}
-	return nil
 }
 
 func (d *dashboard) delivery(ctx context.Context, q url.Values, _ *pageState) (any, error) {
 	res, err := call(ctx, d.api.ListDeliveries, &apiv1.ListDeliveriesRequest{Namespace: q.Get("namespace"), Id: q.Get("id"), Consistency: stale})
-	if err != nil {
-		return nil, err
-	}
 	if len(res.GetDeliveries()) == 0 {
-		return nil, notFound("no such delivery")
+		return nil, cmp.Or(err, notFound("no such delivery"))
 	}
 	return res.GetDeliveries()[0], nil
 }
@@ -113,7 +102,7 @@ func setEndpoint(ctx context.Context, f *form) (saver, error) {
 		bind(f, "name", "Name", &name.Endpoint, line("")).Required = true
 	} else {
 		known, err := call(ctx, f.api.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: f.namespace})
-		old := endpointIn(known, f.name)
+		old := statusview.FindEndpoint(known, f.name)
 		if old == nil {
 			return nil, cmp.Or(err, notFound("there is no such endpoint"))
 		}

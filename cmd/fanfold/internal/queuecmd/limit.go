@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -170,12 +171,9 @@ func keepBurst(ctx context.Context, client *apiclient.Client, q *apiv1.SetLimitR
 	to := q.GetLimit()
 	known, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListLimits,
 		&apiv1.ListLimitsRequest{Namespace: to.GetNamespace()})
-	for _, status := range known.GetLimits() {
-		l := status.GetLimit()
-		if l.Kind == to.Kind && l.Scope == to.Scope && l.Name == to.Name && l.PerPartition == to.PerPartition {
-			to.Burst = l.Burst
-			q.ExpectedRevision = status.GetRevision()
-		}
+	if old := statusview.FindLimit(known, to); old != nil {
+		to.Burst = old.GetLimit().GetBurst()
+		q.ExpectedRevision = old.GetRevision()
 	}
 	return err
 }

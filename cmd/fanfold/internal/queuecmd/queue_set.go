@@ -2,12 +2,12 @@ package queuecmd
 
 import (
 	"cmp"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cluster/units"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -86,13 +86,9 @@ func setAgeing(to *apiv1.QueueSettings, text string) error {
 	if text == "" {
 		return nil
 	}
-	ms := int64(-1)
-	if text != "off" {
-		d, err := userinput.ParseDuration(text)
-		if err != nil || d < time.Millisecond {
-			return exit.Usagef(`invalid --ageing %q: expected a duration of at least 1ms, such as 30s, or off`, text)
-		}
-		ms = userinput.Millis(d)
+	ms, err := units.ParseAgeing(text)
+	if err != nil {
+		return exit.Usagef("invalid --ageing %v", err)
 	}
 	to.AgeingMs = &ms
 	return nil
@@ -122,20 +118,9 @@ func setOrder(to *apiv1.QueueSettings, text string) error {
 	return nil
 }
 
-func setWeights(to *apiv1.QueueSettings, texts []string) error {
-	for _, text := range texts {
-		partition, weight, found := strings.CutLast(text, "=")
-		if !found {
-			return exit.Usagef("invalid --weight %q: expected PARTITION=N", text)
-		}
-		n, err := strconv.ParseUint(weight, 10, 32)
-		if err != nil {
-			return exit.Usagef("invalid --weight %q: %q is not a number", text, weight)
-		}
-		if to.Weights == nil {
-			to.Weights = make(map[string]uint32)
-		}
-		to.Weights[partition] = uint32(n)
+func setWeights(to *apiv1.QueueSettings, texts []string) (err error) {
+	if to.Weights, err = units.ParseWeights(strings.Join(texts, "\n")); err != nil {
+		return exit.Usagef("invalid --weight %v", err)
 	}
 	return nil
 }

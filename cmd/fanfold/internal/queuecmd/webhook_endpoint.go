@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
@@ -67,7 +68,7 @@ previous secret.`,
 			if err != nil {
 				return err
 			}
-			old := endpointIn(known, args[0])
+			old := statusview.FindEndpoint(known, args[0])
 			if old == nil {
 				if err := cli.Required(cmd, "url"); err != nil {
 					return err
@@ -109,15 +110,6 @@ previous secret.`,
 	userinput.PositiveDurationVar(flags, &timeout, "timeout", 0, "omit the flag for the default of 15s",
 		"timeout of each delivery attempt (default 15s, at most 1m)")
 	return cmd
-}
-
-func endpointIn(known *apiv1.ListWebhooksResponse, name string) *apiv1.WebhookEndpointStatus {
-	for _, p := range known.GetEndpoints() {
-		if p.GetName() == name {
-			return p
-		}
-	}
-	return nil
 }
 
 // mergeEndpoint fills in the settings that no flag has given. old may be nil.
