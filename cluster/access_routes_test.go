@@ -155,9 +155,11 @@ func registeredInSource(t *testing.T) (patterns, pages []string) {
 				patterns = append(patterns, types.ExprString(n.Args[0]))
 			}
 		case *ast.CompositeLit:
-			if len(n.Elts) == 2 && types.ExprString(n.Elts[1]) == "page{…}" {
-				name, _ := strconv.Unquote(types.ExprString(n.Elts[0]))
-				pages = append(pages, name)
+			if n.Type != nil && types.ExprString(n.Type) == "map[string]page" {
+				for _, entry := range n.Elts {
+					name, _ := strconv.Unquote(types.ExprString(entry.(*ast.KeyValueExpr).Key))
+					pages = append(pages, name)
+				}
 			}
 		}
 		return true

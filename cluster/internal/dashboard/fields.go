@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/jsontree"
-	"github.com/fanfold/fanfold/cluster/units"
+	"github.com/fanfold/fanfold/cluster/statusview"
 )
 
 // wasPrefix begins the name of the hidden field with the digest of what a field showed at first.
@@ -109,12 +109,12 @@ func number[T uint32 | uint64](hint string) codec[T] {
 	}}
 }
 
-var byteSize = codec[uint64]{field{Kind: "text", Hint: "no limit"}, unlessZero(units.ExactBytes), units.ParseBytes}
+var byteSize = codec[uint64]{field{Kind: "text", Hint: "no limit"}, unlessZero(statusview.ExactBytes), statusview.ParseBytes}
 
 // duration is for milliseconds.
 func duration(hint string) codec[int64] {
-	return codec[int64]{field{Kind: "text", Hint: hint}, units.ExactMillis, func(text string) (int64, error) {
-		d, err := units.ParseDuration(text)
+	return codec[int64]{field{Kind: "text", Hint: hint}, statusview.ExactMillis, func(text string) (int64, error) {
+		d, err := statusview.ParseDuration(text)
 		if err == nil && d < time.Millisecond {
 			err = fmt.Errorf("%.100q is less than 1ms: leave the field empty for the default", text)
 		}

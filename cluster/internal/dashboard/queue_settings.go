@@ -6,7 +6,7 @@ import (
 	"maps"
 	"math"
 
-	"github.com/fanfold/fanfold/cluster/units"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -23,9 +23,9 @@ func setQueue(ctx context.Context, f *form) (saver, error) {
 	s.StartedFirst = new(s.GetStartedFirst())
 	bind(f, "latency", "Latency target: alert after a wait of", s.LatencyTargetMs, duration("default"))
 	bind(f, "order", "Serve started jobs first, instead of first in, first out", s.StartedFirst, checkbox)
-	ageing := codec[int64]{field{Kind: "text", Hint: "1m"}, units.FormatAgeing, units.ParseAgeing}
+	ageing := codec[int64]{field{Kind: "text", Hint: "1m"}, statusview.FormatAgeing, statusview.ParseAgeing}
 	bind(f, "ageing", "Priority aging: wait per level, or off", s.AgeingMs, ageing)
-	weights := codec[map[string]uint32]{field{Kind: "area"}, units.FormatWeights, units.ParseWeights}
+	weights := codec[map[string]uint32]{field{Kind: "area"}, statusview.FormatWeights, statusview.ParseWeights}
 	var changed map[string]uint32
 	if all := s.Weights; bind(f, "weight", "Weights, one FAIRNESS-KEY=N per line", &all, weights).isChanged {
 		changed = map[string]uint32{}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/units"
+	"github.com/fanfold/fanfold/cluster/statusview"
 )
 
 // Age formats the time since ms, in Unix milliseconds, or returns "-" for 0.
@@ -67,7 +67,7 @@ func Bytes(n int64) string {
 
 // ParseBytes parses a number of bytes, or a size with a decimal or binary unit, such as 100MB or
 // 1GiB.
-func ParseBytes(text string) (uint64, error) { return units.ParseBytes(text) }
+func ParseBytes(text string) (uint64, error) { return statusview.ParseBytes(text) }
 
 // Dash returns s, or "-" if it is empty.
 func Dash(s string) string {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/units"
+	"github.com/fanfold/fanfold/cluster/statusview"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -86,7 +86,7 @@ func setAgeing(to *apiv1.QueueSettings, text string) error {
 	if text == "" {
 		return nil
 	}
-	ms, err := units.ParseAgeing(text)
+	ms, err := statusview.ParseAgeing(text)
 	if err != nil {
 		return exit.Usagef("invalid --ageing %v", err)
 	}
@@ -119,7 +119,7 @@ func setOrder(to *apiv1.QueueSettings, text string) error {
 }
 
 func setWeights(to *apiv1.QueueSettings, texts []string) (err error) {
-	if to.Weights, err = units.ParseWeights(strings.Join(texts, "\n")); err != nil {
+	if to.Weights, err = statusview.ParseWeights(strings.Join(texts, "\n")); err != nil {
 		return exit.Usagef("invalid --weight %v", err)
 	}
 	return nil

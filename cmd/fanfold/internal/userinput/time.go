@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/units"
+	"github.com/fanfold/fanfold/cluster/statusview"
 )
 
 // ParseDuration parses a duration in Go's syntax (1h30m, 250ms), extended with days and weeks (1d,
 // 2w, 1d12h).
-func ParseDuration(text string) (time.Duration, error) { return units.ParseDuration(text) }
+func ParseDuration(text string) (time.Duration, error) { return statusview.ParseDuration(text) }
 
 // Millis converts d to milliseconds. A positive duration below a millisecond becomes 1.
 func Millis(d time.Duration) int64 {

@@ -1,6 +1,4 @@
-// Package units reads and writes the durations and sizes that people type, in commands and in the
-// dashboard's forms.
-package units
+package statusview
 
 import (
 	"fmt"
@@ -9,6 +7,8 @@ import (
 	"strings"
 	"time"
 )
+
+// This file reads and writes the durations and sizes that people type, in commands and in forms.
 
 // ParseDuration parses a duration in Go's syntax (1h30m, 250ms), extended with days and weeks (1d,
 // 2w, 1d12h).
