@@ -193,9 +193,6 @@ func (d *dashboard) do(w http.ResponseWriter, r *http.Request) {
 		d.submitForm(w, r)
 		return
 	}
-	if d.rejectsInput(w, r) {
-		return
-	}
 	if rerunButtons[form.Get("do")] != "" && form.Has("previewed") {
 		d.submitRerun(w, r)
 		return

@@ -116,7 +116,7 @@ func New(api apiv1connect.FanfoldHandler) http.Handler {
 		"map":        {"Map", d.items, "jobs"},
 		"bulk":       {"Bulk action", d.bulk, "jobs"},
 		"bulks":      {"Bulk operations", d.bulkOperations, "jobs"},
-		"start":      {"Start a job", d.start, "jobs"},
+		"start":      {"Start a job", d.workflows, "jobs"},
 		"retry":      {"Retry job", d.retry, "jobs"},
 		"fork":       {"Fork job", d.fork, "jobs"},
 		"form":       {"Form", d.openForm, "overview"},
@@ -181,8 +181,7 @@ type frame struct {
 	ID          string // of this page load, for derivedID
 	Back        string // this page's relative address, with its query
 	Namespace   string
-	Typed       url.Values // a form whose input was rejected, and on which the user may insist
-	User        string     // who is signed in, or ""
+	User        string // who is signed in, or ""
 	CanSignOut  bool
 	Asked       string   // the request's Host
 	Nodes       []string // other nodes' dashboards, if this node was reached at its own address

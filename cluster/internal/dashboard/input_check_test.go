@@ -26,7 +26,11 @@ func TestForms_RejectAnUnknownMemberUnlessForced(t *testing.T) {
 		s := httptest.NewServer(New(n))
 		t.Cleanup(s.Close)
 		at, page := s.URL+Path, "job?id="+id
-		status, _, body := submit(t, at, page, url.Values{"do": {do}, "name": {id}, "input": {`{"Cent":500}`}})
+		typed := url.Values{
+			"do": {do}, "name": {id}, "input": {`{"Cent":500}`}, "original": {"x"}, "previewed": {""},
+			"no_effect": {"ship"},
+		}
+		status, _, body := submit(t, at, page, typed)
 		if status != http.StatusConflict || len(n.done) > 0 || !strings.Contains(body, `name="force"`) {
 			t.Fatalf("%s: got status %d and the calls %q:\n%s", do, status, n.done, body)
 		}
@@ -35,9 +39,8 @@ func TestForms_RejectAnUnknownMemberUnlessForced(t *testing.T) {
 		}
 		form := formOf(body)
 		form.Set("force", "1")
-		if do == "task.run" { // its fields and its button are not hidden
-			maps.Copy(form, url.Values{"do": {do}, "name": {id}, "input": {`{"Cent":500}`}})
-		}
+		typed.Del("previewed")
+		maps.Copy(form, typed)
 		if _, _, body = submit(t, at, page, form); len(n.done) == 0 {
 			t.Errorf("%s: forcing it has done nothing:\n%s", do, body)
 		}

@@ -31,6 +31,8 @@ type rerunView struct {
 	Edited  bool   // the plan is for an input that was typed on this page
 	Tried   bool   // the user has pressed the button that acts
 	Notice  string // why a press of the button has only shown the page again
+	Doubt   string // why the typed input is probably a mistake
+	Insists bool   // the user wants it anyway
 
 	repairForm // for a retry
 
@@ -144,7 +146,7 @@ func (d *dashboard) newRerunView(ctx context.Context, q, form url.Values) (*reru
 	if err != nil {
 		return nil, err
 	}
-	v := &rerunView{Job: j, From: q.Get("from")}
+	v := &rerunView{Job: j, From: q.Get("from"), Insists: form.Has("force")}
 	if isEdited(form) {
 		v.Input = inputBox{Text: form.Get("input"), Original: form.Get("original")}
 	} else {
@@ -223,9 +225,16 @@ func (d *dashboard) submitRerun(w http.ResponseWriter, r *http.Request) {
 func (d *dashboard) confirmRerun(ctx context.Context, v *rerunView, form url.Values) (to string) {
 	jobPage := func(id string) string { return address("job", "id", id, "namespace", form.Get("namespace")) }
 	v.Tried = true
+	var doubt error
+	if input, _ := editedInput(form); input != nil && !v.Insists { // the preview reports invalid JSON
+		doubt = d.inputChecker(ctx).CheckCorrection(form.Get("namespace"), v.Job.GetId(), form.Get("step"), input.Inline)
+	}
 	switch {
 	case slices.Contains(v.Job.GetForks(), v.NewID): // the form was sent twice
 		return jobPage(v.NewID)
+	case doubt != nil:
+		v.Doubt = errorText(doubt)
+		return ""
 	case v.Refusal != "" && v.Edited:
 		return ""
 	case v.Refusal == "" && v.Previewed() != form.Get("previewed"):

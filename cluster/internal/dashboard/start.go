@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -17,22 +16,6 @@ import (
 	"github.com/fanfold/fanfold/cluster/statusview"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
-
-// start lists what workers have registered. The names of past jobs would include compensation jobs,
-// and graphs that a deploy has replaced.
-func (d *dashboard) start(ctx context.Context, q url.Values, _ *pageState) (any, error) {
-	res, err := call(ctx, d.api.ListWorkflows,
-		&apiv1.ListWorkflowsRequest{Namespace: q.Get("namespace"), Consistency: stale})
-	var workflows, tasks []*apiv1.Workflow
-	for _, w := range res.GetWorkflows() {
-		if w.GetTask() {
-			tasks = append(tasks, w)
-		} else {
-			workflows = append(workflows, w)
-		}
-	}
-	return struct{ Workflows, Tasks lines[*apiv1.Workflow] }{first(workflows), first(tasks)}, err
-}
 
 // startJob submits a job by name, so that the cluster supplies the current graph. The name comes from
 // the form's link, or else from a field.
