@@ -91,7 +91,7 @@ func TestDashboard_SignsVisitorsInAndChecksTheirOrigin(t *testing.T) {
 		}
 		form := url.Values{
 			"token": regexp.MustCompile(`name="token" value="(.*?)"`).FindStringSubmatch(page)[1:],
-			"do":    {"task.run"}, "name": {"double"}, "input": {"3"},
+			"do":    {"task.run"}, "name": {"double"}, "input": {"3"}, "force": {"true"},
 		}
 		for origin, want := range map[string]int{site.URL: 200, "https://elsewhere.example": 403} {
 			if status, page := post("do", origin, form); status != want {

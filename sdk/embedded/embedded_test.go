@@ -223,9 +223,12 @@ func worksUnderAnyPath(t *testing.T, n *Node) {
 				t.Errorf("%s%s: %s", root, path, res.Status)
 			}
 		}
-		page := must(io.ReadAll(must(browser.Get(root + "ui/jobs")).Body))
+		page := must(io.ReadAll(must(browser.Get(root + "ui/form?do=task.run")).Body))
 		token := regexp.MustCompile(`name="token" value="(.*?)"`).FindSubmatch(page)[1]
-		res := must(browser.PostForm(root+"ui/do", url.Values{"token": {string(token)}, "do": {"task.run"}, "name": {"double"}, "input": {"3"}}))
+		res := must(browser.PostForm(root+"ui/do", url.Values{
+			"token": {string(token)}, "do": {"task.run"}, "name": {"double"}, "input": {"3"},
+			"force": {"true"}, // the worker may not have registered yet
+		}))
 		res.Body.Close()
 		wantResult(t, n.Client(), res.Request.URL.Query().Get("id"), 6)
 		defer must(browser.Get(root + "ui/jobs?live")).Body.Close()

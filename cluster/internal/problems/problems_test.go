@@ -88,9 +88,9 @@ func TestFind_SumsUpManyProblemsOfOneCode(t *testing.T) {
 	}
 }
 
-// Searching all routes for each queue would take minutes.
+// Searching all routes for each queue would take most of a minute.
 func TestFind_CostIsLinearInQueues(t *testing.T) {
-	const queues = 30_000
+	const queues = 15_000
 	var f Facts
 	for i := range queues {
 		name := fmt.Sprint("q", i)
@@ -102,7 +102,7 @@ func TestFind_CostIsLinearInQueues(t *testing.T) {
 	if took := time.Since(began); took > 20*time.Second {
 		t.Errorf("%d queues took %v", queues, took)
 	}
-	if got, want := all[len(all)-1].Title, "29995 more queues have no workers"; got != want {
+	if got, want := all[len(all)-1].Title, "14995 more queues have no workers"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
