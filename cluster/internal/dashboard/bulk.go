@@ -157,7 +157,8 @@ func (d *dashboard) askAbout(ctx context.Context, v *bulkView) {
 	for _, rejection := range firstOf(v.Rejections, maxListedRejections).Rows {
 		if v.Do == "retry" || v.Do == "rewind" {
 			plan, _ := call(ctx, d.api.PreviewRerun, &apiv1.PreviewRerunRequest{
-				Id: jobID.FindString(rejection), Namespace: v.Namespace, RetryFrom: v.From, Answers: answersOf(v.Answers),
+				Id: jobID.FindString(rejection), Namespace: v.Namespace, RetryFrom: v.From,
+				Answers: answersOf(v.Answers),
 			})
 			asked = append(asked, plan.GetQuestions()...)
 		}

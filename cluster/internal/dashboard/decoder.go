@@ -44,7 +44,7 @@ func decoderURL(text string) (*url.URL, error) {
 
 // setDecoder stores the decoder's URL in the cookie, or deletes the cookie if the field is empty.
 func setDecoder(_ context.Context, f *form) (saver, error) {
-	f.Notes = []string{"Your browser can send encoded values to a decoder that you run. The nodes never see the result."}
+	f.Notes = []string{"Your browser can send encoded values to a decoder that you run. Nodes never see the result."}
 	text := f.param("current")
 	bind(f, "decoder", "Decoder URL", &text, line("http://127.0.0.1:8700/"))
 	return func(context.Context) error {

@@ -109,7 +109,9 @@ func number[T uint32 | uint64](hint string) codec[T] {
 	}}
 }
 
-var byteSize = codec[uint64]{field{Kind: "text", Hint: "no limit"}, unlessZero(statusview.ExactBytes), statusview.ParseBytes}
+var byteSize = codec[uint64]{
+	field{Kind: "text", Hint: "no limit"}, unlessZero(statusview.ExactBytes), statusview.ParseBytes,
+}
 
 // duration is for milliseconds.
 func duration(hint string) codec[int64] {

@@ -43,12 +43,13 @@ func changeInput(ctx context.Context, f *form) (saver, error) {
 	offer("the whole job", "")
 	box := f.readInputBox(ctx, j)
 	for i, s := range firstOf(j.GetSteps(), maxFormSteps).Rows {
-		if s.GetKind() == "task" && slices.Contains([]string{"BLOCKED", "SCHEDULED", "PENDING", "RETRY"}, s.GetState()) {
+		if s.Kind == "task" && slices.Contains([]string{"BLOCKED", "SCHEDULED", "PENDING", "RETRY"}, s.State) {
 			offer("step "+s.GetName()+" only", s.GetName())
 		}
 		if s.GetName() == q.Step {
 			what := &apiv1.ReadValueRequest_Task{Task: &apiv1.Task{Step: uint32(i)}}
-			doc, _ := f.read(ctx, &apiv1.ReadValueRequest{Id: f.name, Namespace: f.namespace, What: what}, maxInputBytes)
+			doc, _ := f.read(ctx, &apiv1.ReadValueRequest{Id: f.name, Namespace: f.namespace, What: what},
+				maxInputBytes)
 			box = inputBoxOf(nil, doc)
 		}
 	}

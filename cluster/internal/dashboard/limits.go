@@ -88,7 +88,8 @@ func createLimit(ctx context.Context, f *form) (saver, error) {
 	known, err := call(ctx, f.api.ListLimits, &apiv1.ListLimitsRequest{Namespace: f.namespace})
 	for _, status := range known.GetLimits() {
 		other := status.GetLimit()
-		if other.Scope == l.Scope && other.Name == l.Name && (other.Kind != l.Kind || other.PerPartition != l.PerPartition) {
+		isAnother := other.Kind != l.Kind || other.PerPartition != l.PerPartition
+		if other.Scope == l.Scope && other.Name == l.Name && isAnother {
 			f.Warnings = append(f.Warnings, "The limit of "+describeLimit(other)+" stays, and both apply.")
 		}
 	}
@@ -107,7 +108,7 @@ func setLimit(ctx context.Context, f *form) (saver, error) {
 	if old == nil {
 		return nil, cmp.Or(err, notFound("there is no such limit"))
 	}
-	f.Notes = []string{"This " + strings.ToLower(old.Limit.Kind) + " limit now allows " + describeLimit(old.Limit) + "."}
+	f.Notes = []string{"This " + strings.ToLower(old.Limit.Kind) + " limit allows " + describeLimit(old.Limit) + "."}
 	bindLimit(f, old.Limit)
 	q := &apiv1.SetLimitRequest{Limit: old.Limit, ExpectedRevision: f.edits(old.GetRevision())}
 	return saving(f.api.SetLimit, q), nil

@@ -49,8 +49,8 @@ func (d *dashboard) delivery(ctx context.Context, q url.Values, _ *pageState) (a
 // setSource creates or changes a webhook source.
 func setSource(ctx context.Context, f *form) (saver, error) {
 	s, name := &apiv1.WebhookSource{Scheme: "standard"}, &apiv1.WebhookName_Source{Source: f.name}
-	q := &apiv1.SetWebhookRequest{Name: &apiv1.WebhookName{Namespace: f.namespace, Kind: name}, CreateOnly: f.name == ""}
-	if q.CreateOnly {
+	q := &apiv1.SetWebhookRequest{Name: &apiv1.WebhookName{Namespace: f.namespace, Kind: name}}
+	if q.CreateOnly = f.name == ""; q.CreateOnly {
 		f.Notes = []string{"Senders post to /hooks/NAMESPACE/NAME on any node."}
 		bind(f, "name", "Name", &name.Source, line("")).Required = true
 		bindTask(f, &s.Graph, "", "")

@@ -51,8 +51,9 @@ func AdmitChange(
 		}
 	}
 	if !isRead {
-		return nil, questions, refusal.New(refusal.CodeConflict, "no remaining step of job %s reads its input, so nothing "+
-			"was changed: change the input of one step with --step, or that of its child job", j.ID)
+		return nil, questions, refusal.New(refusal.CodeConflict,
+			"no remaining step of job %s reads its input, so nothing "+
+				"was changed: change the input of one step with --step, or that of its child job", j.ID)
 	}
 	return repeated, questions, questions.Refusal("change", j)
 }

@@ -171,7 +171,8 @@ func setHookEndpoint(t *txn.Tx, ns, name string, c *fsmpb.SetWebhook) txn.Answer
 	if revision.IsSet(c) && t.Since(meta.VersionConditions) {
 		next := hookEndpoint{
 			url: settings.Url, events: settings.Events, workflows: settings.Workflows,
-			parallel: cmp.Or(settings.Parallel, parallelDefault), timeoutMS: cmp.Or(settings.TimeoutMs, timeoutDefaultMS),
+			parallel:  cmp.Or(settings.Parallel, parallelDefault),
+			timeoutMS: cmp.Or(settings.TimeoutMs, timeoutDefaultMS),
 		}
 		isRepeat := next.revision() == p.revision() && slices.EqualFunc(secrets, p.secrets, bytes.Equal)
 		if r := revision.Check(c, "a webhook endpoint", p.revision(), isRepeat); r != nil {
