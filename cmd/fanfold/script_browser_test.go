@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -125,10 +126,14 @@ func (b *browser) until(ts *testscript.TestScript, what, script string, ok func(
 	ts.Fatalf("%s; the page has:\n%s", what, last)
 }
 
+func dashboardURL(ts *testscript.TestScript) string {
+	return cmp.Or(ts.Getenv("DASHBOARD"), "http://"+ts.Getenv("FANFOLD_ADDR")+"/ui/")
+}
+
 // open PAGE: opens a page of the dashboard.
 func scriptOpen(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
-	address := "http://" + ts.Getenv("FANFOLD_ADDR") + "/ui/" + args[0]
+	address := dashboardURL(ts) + args[0]
 	ts.Check(b.call("Page.navigate", map[string]any{"url": address}, new(any)))
 	b.until(ts, "it does not open "+address, `document.readyState + " " + location.href`,
 		func(got string) bool { return got == "complete "+address })
@@ -169,7 +174,7 @@ func scriptPress(ts *testscript.TestScript, neg bool, args []string) {
 	b.until(ts, "nothing says "+args[0], `(() => {
 		const press = "`+strconv.Itoa(b.calls)+`";
 		if (sessionStorage.getItem("pressed") === press) return window.leftBy === press || document.readyState !== "complete" ? "loading" : "pressed";
-		const found = [...document.querySelectorAll("main a, main button, main summary")]
+		const found = [...document.querySelectorAll("main a, main button, main summary, .user button")]
 			.find((e) => e.checkVisibility() && [e.innerText?.trim(), e.ariaLabel, e.querySelector("title")?.textContent].includes(`+string(text)+`));
 		if (found) {
 			sessionStorage.setItem("pressed", press);
@@ -179,6 +184,38 @@ func scriptPress(ts *testscript.TestScript, neg bool, args []string) {
 		}
 		return found ? "clicked" : document.querySelector("main").innerText;
 	})()`, func(got string) bool { return got == "pressed" })
+}
+
+// twice TEXT: sends the form of a button twice at once, as a double click does over a slow link if
+// the page's script does not stop it, and then reloads the page that both responses lead to.
+func scriptTwice(ts *testscript.TestScript, neg bool, args []string) {
+	b := ts.Value("browser").(*browser)
+	to, err := b.eval(fmt.Sprintf(`(async () => {
+		const button = [...document.querySelectorAll("main button")].find((e) => e.innerText.trim() === %q);
+		const send = () => fetch("do", { method: "POST", body: new URLSearchParams(new FormData(button.form, button)) });
+		const both = await Promise.all([send(), send()]);
+		return both.every((r) => r.ok && r.url === both[0].url) ? both[0].url : both[0].status + " " + both[1].status;
+	})()`, args[0]))
+	ts.Check(err)
+	_, page, ok := strings.Cut(to, "/ui/")
+	if !ok {
+		ts.Fatalf("the two responses have the statuses %s", to)
+	}
+	scriptOpen(ts, false, []string{page})
+}
+
+// filled NAME TEXT: waits until a field has a value.
+func scriptFilled(ts *testscript.TestScript, neg bool, args []string) {
+	ts.Value("browser").(*browser).until(ts, args[0]+" does not hold "+args[1],
+		fmt.Sprintf("document.getElementsByName(%q)[0].value", args[0]), func(got string) bool { return got == args[1] })
+}
+
+// bearer TOKEN: makes the browser send a token with every request.
+func scriptBearer(ts *testscript.TestScript, neg bool, args []string) {
+	b := ts.Value("browser").(*browser)
+	ts.Check(b.call("Network.enable", map[string]any{}, new(any)))
+	headers := map[string]any{"Authorization": "Bearer " + args[0]}
+	ts.Check(b.call("Network.setExtraHTTPHeaders", map[string]any{"headers": headers}, new(any)))
 }
 
 // types NAME TEXT: fills in a field.

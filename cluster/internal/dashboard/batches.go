@@ -5,22 +5,12 @@ import (
 	"net/url"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-type batchesView struct {
-	Batches []*apiv1.Batch
-	Next    string
-}
-
 func (d *dashboard) batches(ctx context.Context, q url.Values, _ *pageState) (any, error) {
-	res, err := call(ctx, d.api.ListBatches, &apiv1.ListBatchesRequest{
+	return call(ctx, d.api.ListBatches, &apiv1.ListBatchesRequest{
 		Namespace: q.Get("namespace"), PageSize: maxRows, PageToken: q.Get("after"), Stale: true,
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &batchesView{res.GetBatches(), res.GetNextPageToken()}, nil
 }
 
 type batchView struct {
@@ -37,14 +27,14 @@ func (d *dashboard) batch(ctx context.Context, q url.Values, _ *pageState) (any,
 	jobs, err := call(ctx, d.api.ListBatchJobs, &apiv1.ListBatchJobsRequest{
 		Id: q.Get("id"), Namespace: q.Get("namespace"), PageSize: maxRows, PageToken: q.Get("after"), Stale: true,
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &batchView{res.GetBatch(), jobs.GetJobs(), jobs.GetNextPageToken()}, nil
+	return &batchView{res.GetBatch(), jobs.GetJobs(), jobs.GetNextPageToken()}, err
 }
 
 // createBatch creates an open batch, to which applications add jobs by its ID.
-func createBatch(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	res, err := call(ctx, api.CreateBatch, &apiv1.CreateBatchRequest{Namespace: form.Get("namespace"), Name: form.Get("name")})
-	return address("batch", "id", res.GetId(), "namespace", form.Get("namespace")), err
+func createBatch(_ context.Context, f *form) (saver, error) {
+	q := &apiv1.CreateBatchRequest{Namespace: f.namespace, Id: derivedID(f.sent)}
+	f.Notes = []string{"Applications add jobs to a batch by its ID."}
+	f.to = address("batch", "id", q.Id, "namespace", f.namespace)
+	bind(f, "name", "Name", &q.Name, line("")).Required = true
+	return saving(f.api.CreateBatch, q), nil
 }

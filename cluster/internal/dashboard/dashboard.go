@@ -2,10 +2,10 @@ package dashboard
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"embed"
 	"html/template"
-	"io/fs"
 	"net/http"
 	"net/url"
 	"strings"
@@ -13,8 +13,12 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"github.com/oklog/ulid/v2"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/internal/api/authz"
 	"github.com/fanfold/fanfold/cluster/internal/dashboard/items"
+	"github.com/fanfold/fanfold/cluster/internal/jobdetail"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -48,7 +52,8 @@ type view func(ctx context.Context, q url.Values, state *pageState) (any, error)
 // pageState is what a live page keeps between refreshes. The zero value is a page that was just
 // opened.
 type pageState struct {
-	initial  bool // this is the initial load, so slow parts are left to the live stream
+	id       string // see frame.ID
+	initial  bool   // this is the initial load, so slow parts are left to the live stream
 	logs     logTail
 	input    itemInput
 	results  map[string]stepResults // of map-reduce steps, by name
@@ -102,53 +107,44 @@ type dashboard struct {
 
 // New returns the handler for the URLs under Path. api is the node's own API.
 func New(api apiv1connect.FanfoldHandler) http.Handler {
-	d := &dashboard{api: api, client: localClient(api), live: make(chan struct{}, maxLiveStreams), pages: map[string]page{}}
-	for _, p := range []struct {
-		name string
-		page page
-	}{
-		{"overview", page{"Overview", d.overview, "overview"}},
-		{"jobs", page{"Jobs", d.jobs, "jobs"}},
-		{"job", page{"Job", d.job, "jobs"}},
-		{"task", page{"Task", d.task, "jobs"}},
-		{"map", page{"Map", d.items, "jobs"}},
-		{"bulk", page{"Bulk action", d.bulk, "jobs"}},
-		{"consequences", page{"Consequences", d.consequences, "jobs"}},
-		{"bulks", page{"Bulk operations", d.bulkOperations, "jobs"}},
-		{"start", page{"Start a job", d.start, "jobs"}},
-		{"retry", page{"Retry job", d.retry, "jobs"}},
-		{"fork", page{"Fork job", d.fork, "jobs"}},
-		{"errors", page{"Errors", d.errorGroups, "errors"}},
-		{"deadjobs", page{"Failed jobs", d.deadJobs, "errors"}},
-		{"queues", page{"Queues", d.queues, "queues"}},
-		{"queue", page{"Queue", d.queue, "queues"}},
-		{"workflows", page{"Workflows", d.workflows, "workflows"}},
-		{"workflow", page{"Workflow", d.workflow, "workflows"}},
-		{"tasktypes", page{"Tasks", d.taskTypes, "tasktypes"}},
-		{"tasktype", page{"Task type", d.taskType, "tasktypes"}},
-		{"workers", page{"Workers", d.workers, "workers"}},
-		{"versions", page{"Workflow versions", d.versions, "jobs"}},
-		{"limits", page{"Limits", d.limits, "limits"}},
-		{"schedules", page{"Schedules", d.schedules, "schedules"}},
-		{"schedule", page{"Schedule", d.schedule, "schedules"}},
-		{"batches", page{"Batches", d.batches, "batches"}},
-		{"batch", page{"Batch", d.batch, "batches"}},
-		{"webhooks", page{"Webhooks", d.webhooks, "webhooks"}},
-		{"deliveries", page{"Deliveries", d.deliveries, "webhooks"}},
-		{"delivery", page{"Delivery", d.delivery, "webhooks"}},
-		{"namespaces", page{"Namespaces", d.namespaces, "namespaces"}},
-		{"cluster", page{"Cluster", d.cluster, "cluster"}},
-		{"tokens", page{"Tokens", d.tokens, "cluster"}},
-		{"audit", page{"Audit log", d.audit, "cluster"}},
-	} {
-		d.pages[p.name] = p.page
-	}
-	files, err := fs.Sub(assets, "assets")
-	if err != nil {
-		panic(err) // the directory is embedded
+	d := &dashboard{api: api, client: localClient(api), live: make(chan struct{}, maxLiveStreams)}
+	d.pages = map[string]page{
+		"overview":   {"Overview", d.overview, "overview"},
+		"jobs":       {"Jobs", d.jobs, "jobs"},
+		"job":        {"Job", d.job, "jobs"},
+		"task":       {"Task", d.task, "jobs"},
+		"map":        {"Map", d.items, "jobs"},
+		"bulk":       {"Bulk action", d.bulk, "jobs"},
+		"bulks":      {"Bulk operations", d.bulkOperations, "jobs"},
+		"start":      {"Start a job", d.workflows, "jobs"},
+		"retry":      {"Retry job", d.retry, "jobs"},
+		"fork":       {"Fork job", d.fork, "jobs"},
+		"form":       {"Form", d.openForm, "overview"},
+		"errors":     {"Errors", d.errorGroups, "errors"},
+		"deadjobs":   {"Failed jobs", d.deadJobs, "errors"},
+		"queues":     {"Queues", d.queues, "queues"},
+		"queue":      {"Queue", d.queue, "queues"},
+		"workflows":  {"Workflows", d.workflows, "workflows"},
+		"workflow":   {"Workflow", d.workflow, "workflows"},
+		"tasktypes":  {"Tasks", d.taskTypes, "tasktypes"},
+		"tasktype":   {"Task type", d.taskType, "tasktypes"},
+		"workers":    {"Workers", d.workers, "workers"},
+		"versions":   {"Workflow versions", d.versions, "jobs"},
+		"limits":     {"Limits", d.limits, "limits"},
+		"schedules":  {"Schedules", d.schedules, "schedules"},
+		"schedule":   {"Schedule", d.schedule, "schedules"},
+		"batches":    {"Batches", d.batches, "batches"},
+		"batch":      {"Batch", d.batch, "batches"},
+		"webhooks":   {"Webhooks", d.webhooks, "webhooks"},
+		"deliveries": {"Deliveries", d.deliveries, "webhooks"},
+		"delivery":   {"Delivery", d.delivery, "webhooks"},
+		"namespaces": {"Namespaces", d.namespaces, "namespaces"},
+		"cluster":    {"Cluster", d.cluster, "cluster"},
+		"tokens":     {"Tokens", d.tokens, "cluster"},
+		"audit":      {"Audit log", d.audit, "cluster"},
 	}
 	mux := http.NewServeMux()
-	mux.Handle("GET "+Path+"assets/", http.StripPrefix(Path+"assets/", http.FileServerFS(files)))
+	mux.Handle("GET "+Path+"assets/", http.StripPrefix(Path, http.FileServerFS(assets)))
 	mux.HandleFunc("GET "+Path+"{$}", func(w http.ResponseWriter, _ *http.Request) { redirect(w, "overview", http.StatusFound) })
 	mux.HandleFunc("GET "+Path+"{page}", d.get)
 	own := http.NewCrossOriginProtection()
@@ -182,18 +178,27 @@ type frame struct {
 	Menu        []link
 	MoreMenu    []link
 	Token       string
+	ID          string // of this page load, for derivedID
 	Back        string // this page's relative address, with its query
 	Namespace   string
-	Typed       url.Values // values with which to fill in a form
-	MayForce    bool       // the input in Typed was rejected, and the user may insist
-	Asked       string     // the request's Host
-	Nodes       []string   // other nodes' dashboards, if this node was reached at its own address
-	Decoder     string     // URL of the user's decoder for encoded values
-	NoLeader    string     // why changes are impossible; "" if they are possible
+	User        string // who is signed in, or ""
+	CanSignOut  bool
+	Asked       string   // the request's Host
+	Nodes       []string // other nodes' dashboards, if this node was reached at its own address
+	Decoder     string   // URL of the user's decoder for encoded values
+	NoLeader    string   // why changes are impossible; "" if they are possible
 	Error       string
 	View        any
 
-	status int // HTTP status; 0 means 200
+	status  int // HTTP status; 0 means 200
+	permits func(request proto.Message) bool
+}
+
+// Content renders the template that has the page's name.
+func (f *frame) Content() (template.HTML, error) {
+	var out strings.Builder
+	err := parsedTemplates().ExecuteTemplate(&out, f.Name, f)
+	return template.HTML(out.String()), err // the template has escaped it
 }
 
 type link struct {
@@ -236,6 +241,10 @@ func (d *dashboard) get(w http.ResponseWriter, r *http.Request) {
 func (d *dashboard) respond(w http.ResponseWriter, f *frame) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
+	const policy = "Content-Security-Policy"
+	for _, node := range f.Nodes { // live.js loads its icon to find out whether it is up
+		w.Header().Set(policy, strings.Replace(w.Header().Get(policy), "img-src ", "img-src "+node+"assets/icon.svg ", 1))
+	}
 	if f.status != 0 {
 		w.WriteHeader(f.status)
 	}
@@ -247,7 +256,15 @@ func (d *dashboard) load(r *http.Request, name string, p page, state *pageState)
 	q := r.URL.Query()
 	q.Del("live")
 	f := &frame{Name: name, Title: p.title, Token: csrfToken(nil, r), Back: name, Namespace: q.Get("namespace"), Asked: r.Host}
-	f.Name = name
+	state.id = cmp.Or(state.id, ulid.Make().String())
+	f.ID = state.id
+	if adviser, ok := d.api.(jobdetail.Adviser); ok {
+		f.permits = func(request proto.Message) bool { return adviser.Permits(r.Context(), request) }
+	}
+	if name == "form" { // it belongs to the page that it came from
+		back, _, _ := strings.Cut(d.back(cmp.Or(q.Get("back"), r.PostForm.Get("back"))), "?")
+		p.menu = d.pages[back].menu
+	}
 	if len(q) > 0 {
 		f.Back += "?" + q.Encode()
 	}
@@ -255,6 +272,7 @@ func (d *dashboard) load(r *http.Request, name string, p page, state *pageState)
 	f.MoreMenu = d.menu(moreMenu, p.menu)
 	f.Section = link{p.menu, d.pages[p.menu].title, p.menu == f.Name}
 	f.Decoder, _ = decoderOf(r)
+	f.User, f.CanSignOut = authz.SignedIn(r)
 	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 	defer cancel()
 	state.cluster, state.clusterErr = call(ctx, d.api.ClusterStatus, &apiv1.ClusterStatusRequest{Brief: name != "overview"})
@@ -263,10 +281,11 @@ func (d *dashboard) load(r *http.Request, name string, p page, state *pageState)
 	} else {
 		f.Nodes, f.NoLeader = otherNodes(state.cluster, r.Host, r.TLS != nil)
 	}
-	v, err := p.view(ctx, q, state)
-	if filled, ok := v.(interface{ typed() url.Values }); ok && err == nil {
-		f.Typed = filled.typed()
+	if !f.May(actionOfPage(name, q)) {
+		f.Error, f.status = "Your role does not allow this action.", http.StatusForbidden
+		return f
 	}
+	v, err := p.view(ctx, q, state)
 	if err != nil {
 		f.Error, f.status = errorText(err), http.StatusBadGateway
 		switch connect.CodeOf(err) {

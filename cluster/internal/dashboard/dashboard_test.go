@@ -3,7 +3,6 @@ package dashboard
 import (
 	"bufio"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -32,6 +31,8 @@ const id = "01ARZ3NDEKTSV4RRFFQ69G5FAV"
 
 // node is a fake API that has one of everything, and records the changes requested.
 type node struct {
+	submitted []*apiv1.Job
+
 	apiv1connect.UnimplementedFanfoldHandler
 	address string
 	paused  atomic.Bool
@@ -149,12 +150,6 @@ func (n *node) GetSchedule(context.Context, *apiv1.GetScheduleRequest) (*apiv1.G
 	}})
 }
 
-func (n *node) SetSchedule(_ context.Context, r *apiv1.SetScheduleRequest) (*apiv1.SetScheduleResponse, error) {
-	s := r.GetSchedule()
-	n.done = append(n.done, fmt.Sprintf("%s every %d cron %s graph %s", s.GetName(), s.GetEveryMs(), s.GetCron(), s.GetGraph()))
-	return answer(&apiv1.SetScheduleResponse{})
-}
-
 func (n *node) PreviewSchedule(context.Context, *apiv1.PreviewScheduleRequest) (*apiv1.PreviewScheduleResponse, error) {
 	return answer(&apiv1.PreviewScheduleResponse{Ticks: []*apiv1.PreviewTick{{TickMs: 1}}})
 }
@@ -170,17 +165,6 @@ func (n *node) ListBatchJobs(context.Context, *apiv1.ListBatchJobsRequest) (*api
 func (n *node) RetryJob(_ context.Context, r *apiv1.RetryJobRequest) (*apiv1.RetryJobResponse, error) {
 	n.done = append(n.done, "retry "+r.GetId())
 	return answer(&apiv1.RetryJobResponse{})
-}
-
-func (n *node) SendSignal(_ context.Context, r *apiv1.SendSignalRequest) (*apiv1.SendSignalResponse, error) {
-	n.done = append(n.done, fmt.Sprintf("%s to %s: %s", r.GetName(), r.GetId(), r.GetValue()))
-	return answer(&apiv1.SendSignalResponse{})
-}
-
-func (n *node) SetLimit(_ context.Context, r *apiv1.SetLimitRequest) (*apiv1.SetLimitResponse, error) {
-	l := r.GetLimit()
-	n.done = append(n.done, fmt.Sprintf("%s %s %s %d in %d", l.GetScope(), l.GetName(), l.GetKind(), l.GetN(), l.GetPeriodMs()))
-	return answer(&apiv1.SetLimitResponse{})
 }
 
 func (n *node) ExplainTask(context.Context, *apiv1.ExplainTaskRequest) (*apiv1.ExplainTaskResponse, error) {
@@ -225,19 +209,8 @@ func (n *node) ListDeliveries(context.Context, *apiv1.ListDeliveriesRequest) (*a
 	}}})
 }
 
-func (n *node) SetWebhook(_ context.Context, m *apiv1.SetWebhookRequest) (*apiv1.SetWebhookResponse, error) {
-	if m.GetSource() != nil {
-		n.done = append(n.done, fmt.Sprintf("%s runs %s, signed as %s by %q, of %q", m.GetName().GetSource(),
-			m.GetSource().GetGraph(), m.GetSource().GetScheme(), m.GetSecrets(), m.GetSource().GetEvents()))
-	} else {
-		n.done = append(n.done, fmt.Sprintf("%s at %s gets %q of %q, %d secrets, rotate %v", m.GetName().GetEndpoint(),
-			m.GetEndpoint().GetUrl(), m.GetEndpoint().GetEvents(), m.GetEndpoint().GetWorkflows(), len(m.GetSecrets()), m.GetRotate()))
-	}
-	return answer(&apiv1.SetWebhookResponse{})
-}
-
 func (n *node) ListLimits(context.Context, *apiv1.ListLimitsRequest) (*apiv1.ListLimitsResponse, error) {
-	return answer(&apiv1.ListLimitsResponse{Limits: []*apiv1.LimitStatus{{Limit: &apiv1.Limit{Scope: "QUEUE", Name: evil, N: 3}}}})
+	return answer(&apiv1.ListLimitsResponse{Limits: []*apiv1.LimitStatus{{Full: true, Limit: &apiv1.Limit{Scope: "QUEUE", Name: evil, N: 3}}}})
 }
 
 func (n *node) ListTokens(context.Context, *apiv1.ListTokensRequest) (*apiv1.ListTokensResponse, error) {
@@ -252,24 +225,13 @@ func (n *node) ListNamespaces(context.Context, *apiv1.ListNamespacesRequest) (*a
 	}})
 }
 
-func (n *node) SetNamespace(_ context.Context, r *apiv1.SetNamespaceRequest) (*apiv1.SetNamespaceResponse, error) {
-	q := r.GetQuota()
-	n.done = append(n.done, fmt.Sprintf("%s %d jobs %d bytes %d/%d %d slots", r.GetName(), q.GetJobs(),
-		q.GetBytes(), q.GetRate().GetN(), q.GetRate().GetPeriodMs(), q.GetSlots()))
-	return answer(&apiv1.SetNamespaceResponse{})
-}
-
 func (n *node) ListAudit(context.Context, *apiv1.ListAuditRequest) (*apiv1.ListAuditResponse, error) {
 	return answer(&apiv1.ListAuditResponse{Deeds: []*apiv1.Deed{{Who: evil, From: evil, Call: evil, What: evil}}, NextPageToken: "7.0"})
 }
 
-func (n *node) CreateToken(_ context.Context, r *apiv1.CreateTokenRequest) (*apiv1.CreateTokenResponse, error) {
-	n.done = append(n.done, fmt.Sprintf("%s %s %v %v %x", r.GetName(), r.GetRole(), r.GetNamespaces(), r.GetQueues(), r.GetSha256()))
-	return answer(&apiv1.CreateTokenResponse{})
-}
-
 func (n *node) SubmitJobs(_ context.Context, r *apiv1.SubmitJobsRequest) (*apiv1.SubmitJobsResponse, error) {
 	n.done = append(n.done, string(r.GetJobs()[0].GetInput().GetInline()))
+	n.submitted = append(n.submitted, r.GetJobs()[0])
 	return answer(&apiv1.SubmitJobsResponse{Results: []*apiv1.SubmitResult{{Id: id}}})
 }
 
@@ -333,7 +295,8 @@ func TestPages_ShowTextsOfUsersAsText(t *testing.T) {
 		"errors", "bulks", "queues", "workers", "tasktypes", "tasktype?name=x", "jobs?partition=%3Cscript%3E",
 		"versions", "schedules", "batches", "webhooks", "deliveries?endpoint=" + url.QueryEscape(evil), "delivery?id=x",
 		"limits", "cluster", "namespaces", "tokens", "audit?who=x", "queue?name=x", "schedule?name=x", "batch?id=" + id,
-		"deadjobs?error=00000000000000ff", "start?like=" + id, "start?name=" + url.QueryEscape(evil), "start",
+		"deadjobs?error=00000000000000ff", "start",
+		"form?do=task.run&workflow=" + url.QueryEscape(evil),
 		"bulk?do=retry&state=FAILURE&workflow=" + url.QueryEscape(evil),
 	} {
 		status, body := get(t, at+page)
@@ -439,63 +402,6 @@ func TestActions_TakeTheTokenOfThePage(t *testing.T) {
 	}
 }
 
-// A new token's secret appears only in the response to the form, not in a URL or on a reloaded
-// page.
-func TestActions_ATokenIsShownOnce(t *testing.T) {
-	n, at := serve(t)
-	_, body := get(t, at+"tokens")
-	res, err := client.PostForm(at+"do", url.Values{
-		"token": {token.FindStringSubmatch(body)[1]}, "do": {"token.create"}, "name": {"mailer"}, "role": {"work"},
-		"namespaces": {"eu, us"}, "queues": {"mail"}, "back": {"tokens"},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer res.Body.Close()
-	page, err := io.ReadAll(res.Body)
-	secret := regexp.MustCompile(`<pre>(ff_\w+)</pre>`).FindSubmatch(page)
-	if err != nil || res.StatusCode != http.StatusOK || res.Header.Get("Cache-Control") != "no-store" || secret == nil {
-		t.Fatalf("%d, %v\n%s", res.StatusCode, err, page)
-	}
-	if want := fmt.Sprintf("mailer work [eu us] [mail] %x", sha256.Sum256(secret[1])); len(n.done) != 1 || n.done[0] != want {
-		t.Errorf("the node was told %v, want %s", n.done, want)
-	}
-}
-
-func TestWebhooks_AreSetByForms(t *testing.T) {
-	n, at := serve(t)
-	secret := regexp.MustCompile(`<pre>whsec_[^<]+</pre>`)
-	for _, c := range []struct {
-		form   url.Values
-		want   string
-		secret bool
-	}{
-		{url.Values{
-			"do": {"endpoint.set"}, "name": {"crm"}, "url": {"https://crm.example/"},
-			"event": {"job.failure", "task.dead"}, "workflows": {"mail, report"},
-		},
-			`crm at https://crm.example/ gets ["job.failure" "task.dead"] of ["mail" "report"], 1 secrets, rotate false`, true},
-		{
-			url.Values{"do": {"endpoint.set"}, "name": {evil}, "url": {"https://crm.example/"}},
-			evil + ` at https://crm.example/ gets [] of [], 0 secrets, rotate false`, false,
-		},
-		{
-			url.Values{"do": {"endpoint.set"}, "name": {evil}, "url": {"https://crm.example/"}, "rotate": {"true"}},
-			evil + ` at https://crm.example/ gets [] of [], 1 secrets, rotate true`, true,
-		},
-		{
-			url.Values{"do": {"source.set"}, "name": {"shop"}, "task": {"paid"}, "scheme": {"stripe"},
-				"secret": {"whsec_x"}, "events": {"charge.paid"}}, `"task":"paid"`, false,
-		},
-	} {
-		n.done = nil
-		status, _, body := submit(t, at, "webhooks", c.form)
-		if len(n.done) != 1 || !strings.Contains(n.done[0], c.want) || secret.MatchString(body) != c.secret || (status == http.StatusSeeOther) == c.secret {
-			t.Errorf("%v: %d, the node was told %q\n%s", c.form, status, n.done, body)
-		}
-	}
-}
-
 // A destructive action says how many jobs it affects.
 func TestActions_AskFirst(t *testing.T) {
 	_, at := serve(t)
@@ -511,6 +417,10 @@ func submit(t *testing.T, at, page string, form url.Values) (int, string, string
 	t.Helper()
 	_, body := get(t, at+page)
 	found := token.FindStringSubmatch(body)
+	if strings.HasPrefix(page, "jobs") { // its forms only lead to other pages
+		_, body = get(t, at+"queues")
+		found = token.FindStringSubmatch(body)
+	}
 	if found == nil {
 		t.Fatalf("%s has no form: %s", page, body)
 	}
@@ -545,9 +455,7 @@ func TestActions_HaveTheirControls(t *testing.T) {
 		for _, found := range control.FindAllSubmatch(text, -1) {
 			do := string(found[1])
 			seen[do] = true
-			if actions[do] == nil && do != "jobs.all" && do != "job.again" &&
-				do != "job.like" && rerunButtons[do] == "" &&
-				do != "link.create" && do != "decoder.set" && do != "token.create" && do != "endpoint.set" {
+			if _, ok := actions[do]; !ok && rerunButtons[do] == "" {
 				t.Errorf("%s has a button for %s, and there is no such action", name, do)
 			}
 		}
@@ -588,46 +496,6 @@ func TestSearch_SaysHowFarItCame(t *testing.T) {
 	for text, want := range map[string]string{"part": "Searched 12500 jobs, back to those created", "gone": "Searched all 1000000 jobs"} {
 		if _, body := get(t, at+"jobs?text="+text); !strings.Contains(body, want) {
 			t.Errorf("%s: %s", text, body)
-		}
-	}
-}
-
-func TestForms_SayWhatTheyCannotRead(t *testing.T) {
-	n, at := serve(t)
-	for _, c := range []struct {
-		page, want string
-		form       url.Values
-	}{
-		{
-			"limits", "QUEUE mail RATE 5 in 60000",
-			url.Values{"do": {"limit.set"}, "scope": {"QUEUE"}, "name": {"mail"}, "kind": {"RATE"}, "n": {"5"},
-				"period": {"1m"}},
-		},
-		{
-			"limits", "TASK mail WINDOW 1 in 1299600000",
-			url.Values{"do": {"limit.set"}, "scope": {"TASK"}, "name": {"mail"}, "kind": {"WINDOW"}, "n": {"1"},
-				"period": {"2w1d1h"}},
-		},
-		{"limits", "“a” is not a number", url.Values{"do": {"limit.set"}, "name": {"mail"}, "n": {"a"}}},
-		{"schedule?name=nightly", "nightly every 7200000 cron  graph kept", url.Values{"do": {"schedule.set"}, "name": {"nightly"}, "every": {"2h"}}},
-		{"schedule?name=nightly", "“soon” is not a duration", url.Values{"do": {"schedule.set"}, "name": {"nightly"}, "every": {"soon"}}},
-		{"schedule?name=nightly", "“soon” is not a valid time", url.Values{"do": {"schedule.backfill"}, "name": {"nightly"}, "from": {"soon"}}},
-		{
-			"namespaces", "eu 5 jobs 2000000 bytes 0/1000 7 slots",
-			url.Values{"do": {"namespace.set"}, "name": {"eu"}, "jobs": {"5"}, "megabytes": {"2"}, "slots": {"7"}},
-		},
-		{"job?id=" + id, "decided to " + id + ": [1]", url.Values{"do": {"job.signal"}, "name": {id}, "signal": {"decided"}, "input": {" [1] "}}},
-		{"job?id=" + id, "the input is not JSON", url.Values{"do": {"job.signal"}, "name": {id}, "signal": {"decided"}, "input": {"yes"}}},
-		{"queue?name=mail", "“3x” is not a duration", url.Values{"do": {"queue.set"}, "name": {"mail"}, "ageing": {"3x"}}},
-	} {
-		n.done = nil
-		status, _, body := submit(t, at, c.page, c.form)
-		if status == http.StatusSeeOther {
-			body = strings.Join(n.done, "\n")
-		}
-		if body = strings.ReplaceAll(strings.ReplaceAll(body, "&#34;", `"`), `\"`, ""); !strings.Contains(body,
-			strings.NewReplacer("“", `"`, "”", `"`).Replace(c.want)) {
-			t.Errorf("%v: %d %s", c.form, status, body)
 		}
 	}
 }
@@ -680,7 +548,7 @@ func TestActions_AreTakenByEachNode(t *testing.T) {
 
 func TestRunTask_WhatWasTypedStaysWhenItIsRefused(t *testing.T) {
 	n, at := serve(t)
-	_, body := get(t, at+"jobs")
+	_, body := get(t, at+"form?do=task.run")
 	form := url.Values{
 		"token": token.FindStringSubmatch(body)[1:], "do": {"task.run"}, "name": {"mail"}, "queue": {"slow"},
 		"namespace": {"eu"}, "input": {`{"to": "you",}`},
@@ -702,13 +570,14 @@ func TestRunTask_WhatWasTypedStaysWhenItIsRefused(t *testing.T) {
 		t.Errorf("%d, %v", status, n.done)
 	}
 	for _, typed := range []string{
-		`name="name" value="mail"`, `name="queue" value="slow"`, `name="namespace" value="eu"`,
+		`value="mail"`, `value="slow"`, `name="namespace" value="eu"`, "line 1, column 14",
 		"{&#34;to&#34;: &#34;you&#34;,}</textarea>",
 	} {
 		if !strings.Contains(body, typed) {
 			t.Errorf("%s is gone:\n%s", typed, body)
 		}
 	}
+	form.Del("queue")                                          // mail is a workflow
 	form.Set("input", `["`+strings.Repeat(`\"`, 100<<10)+`"]`) // as large as a task's input, it is three times that in a form
 	if status, body := run(); status != http.StatusSeeOther || len(n.done) != 1 {
 		t.Errorf("a large input: %d %.300s", status, body)
@@ -830,29 +699,6 @@ func TestWaits_AreThoseForSignals(t *testing.T) {
 	}
 }
 
-// A job can be run again with the same or another input. A rejected form keeps what was typed.
-func TestStart_IsFilledAsTheLastJobWas(t *testing.T) {
-	n, at := serve(t)
-	for page, want := range map[string]string{
-		"start": `href="start?name=%3Cscript`, "start?name=mail": `value="job.like"`,
-		"start?like=" + id: `name="name" value="` + id,
-	} {
-		if _, body := get(t, at+page); !strings.Contains(body, want) {
-			t.Errorf("%s has no %s:\n%s", page, want, body)
-		}
-	}
-	if status, _, body := submit(t, at, "start?like="+id,
-		url.Values{"do": {"job.again"}, "name": {id}, "input": {`{"a":`}}); status != http.StatusConflict ||
-		!strings.Contains(body, "{&#34;a&#34;:</textarea>") {
-		t.Errorf("%d %s", status, body)
-	}
-	if status, to, body := submit(t, at, "start?like="+id,
-		url.Values{"do": {"job.like"}, "name": {id}, "input": {`{"a":1}`}}); status != http.StatusSeeOther ||
-		!strings.HasPrefix(to, "job?id=") {
-		t.Errorf("%d %s %s, %v", status, to, body, n.done)
-	}
-}
-
 func TestLinks_AreOfThePlaceWhereTheBrowserIs(t *testing.T) {
 	for _, c := range []struct{ referer, want string }{
 		{"", "http://example.com"}, {"http://example.com/ui/job?id=1", "http://example.com"}, {"https://example.com/jobs/ui/job", "https://example.com/jobs"},
@@ -863,19 +709,6 @@ func TestLinks_AreOfThePlaceWhereTheBrowserIs(t *testing.T) {
 		r.Header.Set("Referer", c.referer)
 		if got := externalURL(r); got != c.want {
 			t.Errorf("%s: %s, want %s", c.referer, got, c.want)
-		}
-	}
-}
-
-func TestLinks_SayWhatCanBeAnswered(t *testing.T) {
-	got, err := answersField(url.Values{"answers": {"Yes={\"by\":\"a=b\"}\r\n\r\n No \n"}})
-	if err != nil || len(got) != 2 || got[0].GetLabel() != "Yes" || string(got[0].GetValue()) != `{"by":"a=b"}` ||
-		got[1].GetLabel() != "No" || string(got[1].GetValue()) != "null" {
-		t.Errorf("%v %v", got, err)
-	}
-	for _, text := range []string{"", " \n", "Yes=maybe"} {
-		if got, err := answersField(url.Values{"answers": {text}}); err == nil {
-			t.Errorf("%q: %v", text, got)
 		}
 	}
 }

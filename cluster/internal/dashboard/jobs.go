@@ -117,7 +117,7 @@ func (d *dashboard) jobs(ctx context.Context, q url.Values, state *pageState) (a
 		if len(v.Jobs) > 0 && !v.HasWords() && bulks[do].offeredFor(v.filter) {
 			v.Bulks = append(v.Bulks, do)
 		}
-		if bulks[do].each != nil && slices.ContainsFunc(v.Jobs, bulks[do].appliesTo) {
+		if do != "rewind" && slices.ContainsFunc(v.Jobs, bulks[do].appliesTo) {
 			v.Selected = append(v.Selected, do)
 		}
 	}
@@ -260,8 +260,6 @@ func (d *dashboard) extend(
 }
 
 func (d *dashboard) versions(ctx context.Context, q url.Values, state *pageState) (any, error) {
-	began := time.Now()
-	res, err := call(ctx, d.api.ListVersions, &apiv1.ListVersionsRequest{Namespace: q.Get("namespace"), Workflow: q.Get("workflow"), Consistency: stale})
-	state.recordCost(time.Since(began))
-	return res, err
+	defer state.timed()()
+	return call(ctx, d.api.ListVersions, &apiv1.ListVersionsRequest{Namespace: q.Get("namespace"), Workflow: q.Get("workflow"), Consistency: stale})
 }
