@@ -71,6 +71,30 @@ func BenchmarkLifecycle(b *testing.B) {
 	}
 }
 
+// BenchmarkChains runs chains of ten steps without a backlog, in both orders of a queue.
+func BenchmarkChains(b *testing.B) {
+	const steps, slots = 10, 64
+	for _, startedFirst := range []bool{false, true} {
+		b.Run(fmt.Sprint("started-first=", startedFirst), func(b *testing.B) {
+			_, apply := benchMachine(b)
+			graph := dag.Encode(fsmtest.Chain(b, steps))
+			order := &fsmpb.SetQueue{Namespace: "default", Queue: "default", StartedFirst: &startedFirst}
+			apply(fsm.FinishUpgrade(fsm.Version), &fsmpb.Command{Kind: &fsmpb.Command_SetQueue{SetQueue: order}})
+			apply(fsmtest.OpenWorker("w", slots, "t"))
+			b.ResetTimer()
+			for i := 0; i < b.N; i += steps * slots {
+				for cmds := fsmtest.BenchSubmits(slots, graph); len(cmds) > 0; {
+					grants := apply(cmds...).Grants
+					cmds = cmds[:0]
+					for _, g := range grants {
+						cmds = append(cmds, fsmtest.Complete(g, `{"ok":true}`))
+					}
+				}
+			}
+		})
+	}
+}
+
 // BenchmarkMap completes the items of a map over a million items, whose results are folded as they
 // arrive.
 func BenchmarkMap(b *testing.B) {
