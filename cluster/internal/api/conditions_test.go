@@ -65,7 +65,7 @@ func settingsOf(w *serverWorld) []setting {
 			return opened(api.GetSchedule(ctx, &apiv1.GetScheduleRequest{Name: "s"})).Schedule.Revision
 		},
 	}, {
-		name: "source", frozen: "4be2e45b81713cb44c4c4034074b1a56",
+		name: "source", frozen: "23c5f5be60c3ba1bc644b88e248afbc6",
 		set: func(n uint64, createOnly bool, expected string) error {
 			_, err := api.SetWebhook(ctx, &apiv1.SetWebhookRequest{
 				Name:    &apiv1.WebhookName{Kind: &apiv1.WebhookName_Source{Source: "w"}},
@@ -76,7 +76,7 @@ func settingsOf(w *serverWorld) []setting {
 		},
 		revision: func() string { return hooks().Sources[0].Revision },
 	}, {
-		name: "endpoint", frozen: "1ff2caf12bdf1b71b6fd12e6a203695f",
+		name: "endpoint", frozen: "1503c2453007719fd9e4f8ef8bed0a77",
 		set: func(n uint64, createOnly bool, expected string) error {
 			_, err := api.SetWebhook(ctx, &apiv1.SetWebhookRequest{
 				Name:     &apiv1.WebhookName{Kind: &apiv1.WebhookName_Endpoint{Endpoint: "w"}},
@@ -87,6 +87,29 @@ func settingsOf(w *serverWorld) []setting {
 		},
 		revision: func() string { return hooks().Endpoints[0].Revision },
 	}}
+}
+
+func TestConditions_AStaleRotationKeepsTheSecretInUse(t *testing.T) {
+	w := newServerWorldAt(t, fsm.Version, Config{})
+	endpoint := settingsOf(w)[5]
+	if err := endpoint.set(1, true, ""); err != nil {
+		t.Fatal(err)
+	}
+	seen := endpoint.revision()
+	rotate := func(secret string) error {
+		_, err := w.other.SetWebhook(t.Context(), &apiv1.SetWebhookRequest{
+			Name:     &apiv1.WebhookName{Kind: &apiv1.WebhookName_Endpoint{Endpoint: "w"}},
+			Endpoint: &apiv1.WebhookEndpoint{Url: "https://127.0.0.1/", Parallel: 1},
+			Secrets:  []string{secret}, Rotate: true, ExpectedRevision: seen,
+		})
+		return err
+	}
+	for range 2 { // as with a double click
+		if err := rotate("whsec_AfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantCode(t, rotate("whsec_BfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"), "CONFLICT")
 }
 
 func TestConditions_KeepWhatTheCallerHasNotSeen(t *testing.T) {

@@ -25,7 +25,8 @@ type field struct {
 	Options           [][2]string // of a select: value and label
 	Text, Was, Error  string
 	Required          bool
-	isChanged         bool // the user has given it another value than the current one
+	isChanged         bool   // the user has given it another value than the current one
+	conflict          string // what to say if somebody else has changed it too
 }
 
 // codec converts between a value and its text. The zero value has no text.
@@ -59,6 +60,10 @@ func bind[T any](f *form, name, label string, to *T, c codec[T]) *field {
 	}
 	if in.isChanged = in.Error != "" || c.format(value) != in.Text; in.isChanged && in.Error == "" {
 		*to = value
+	}
+	if in.isChanged && was != in.Was {
+		in.conflict = fmt.Sprintf("somebody else has changed this too, and saving replaces their value: %.4000s",
+			cmp.Or(in.Text, "(empty)"))
 	}
 	in.Text = typed
 	return in

@@ -181,10 +181,15 @@ func (f *form) submit(ctx context.Context, save saver) bool {
 		hasVisibleChanges = hasVisibleChanges || (in.isChanged && in.Kind != "password")
 	}
 	isStale := f.isEdit && f.sent.Get("revision") != f.Hidden.Get("revision")
+	// Only the cluster can tell the second click on a new secret from a stale form.
+	confirmsSecret := f.Secret != "" && f.sent.Get("confirmed") == f.confirmation()
 	switch {
-	case isStale && hasVisibleChanges:
+	case isStale && hasVisibleChanges && !confirmsSecret:
 		f.Problem = "Nothing was saved, because this has been changed since you opened the form. " +
 			"It now shows the current values with your changes."
+		for _, in := range f.Fields {
+			in.Error = cmp.Or(in.conflict, in.Error)
+		}
 	case isInvalid:
 	case f.isEdit && !hasChanges: // also the second of two clicks
 		return true

@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/fanfold/fanfold/cluster/internal/jobdetail"
 	"github.com/fanfold/fanfold/dag"
@@ -189,13 +190,23 @@ func oneTask(task, queue string) ([]byte, error) {
 }
 
 // bindTask adds the fields of a graph that oneTask has built, or of none yet.
-func bindTask(f *form, graph *[]byte, task, queue string) {
+func bindTask(ctx context.Context, f *form, graph *[]byte, task, queue string) {
 	in := bind(f, "task", "Task", &task, line(""))
 	in.Required = true
-	if bind(f, "queue", "Queue", &queue, line("default")).isChanged || in.isChanged {
-		var err error
-		if *graph, err = oneTask(task, queue); err != nil {
-			in.Error = err.Error()
-		}
+	queueField := bind(f, "queue", "Queue", &queue, line("default"))
+	if !queueField.isChanged && !in.isChanged {
+		return
+	}
+	var err error
+	if *graph, err = oneTask(task, queue); err != nil {
+		in.Error = err.Error()
+		return
+	}
+	// Either mistake would leave each job waiting for a worker.
+	known, err := call(ctx, f.api.GetWorkflow, &apiv1.GetWorkflowRequest{Namespace: f.namespace, Name: task})
+	if err == nil && !known.GetWorkflow().GetTask() {
+		in.Error = task + " is a workflow, not a task. To schedule it, use its page under Workflows"
+	} else if others, _ := f.otherQueues(ctx, task); others != nil && queue == "" {
+		queueField.Error = "the task's workers serve only " + strings.Join(firstOf(others, maxRows).Rows, ", ")
 	}
 }

@@ -114,13 +114,17 @@ func setLimit(ctx context.Context, f *form) (saver, error) {
 	return saving(f.api.SetLimit, q), nil
 }
 
-func pauseTask(_ context.Context, f *form) (saver, error) {
+func pauseTask(ctx context.Context, f *form) (saver, error) {
 	l := &apiv1.Limit{Namespace: f.namespace, Scope: "TASK", Kind: "PAUSE"}
 	f.Notes = []string{"Running attempts finish, and other tasks in its queues continue."}
 	bind(f, "name", "Task", &l.Name, line("")).Required = true
 	bind(f, "period", "Duration", &l.PeriodMs, duration("2h")).Required = true
 	bind(f, "partition", "Only for the fairness key", &l.Partition, line("all"))
-	return saving(f.api.SetLimit, &apiv1.SetLimitRequest{Limit: l}), nil
+	known, err := call(ctx, f.api.ListLimits, &apiv1.ListLimitsRequest{Namespace: f.namespace})
+	if old := statusview.FindLimit(known, l); old != nil {
+		f.Warnings = []string{"The task has a pause already, which this one replaces: " + describeLimit(old.Limit) + "."}
+	}
+	return saving(f.api.SetLimit, &apiv1.SetLimitRequest{Limit: l}), err
 }
 
 func deleteLimit(ctx context.Context, api handler, form url.Values) (string, error) {

@@ -275,7 +275,12 @@ func checkEdits(u user, do string, c use) {
 		u.Errorf("a stale form was not refused:\n%s", stale.text)
 	}
 	field, _, _ := strings.Cut(c.wrong, "=")
-	for name, value := range u.open(do, c.subject, true).form {
+	current := u.open(do, c.subject, true).form
+	theirs := current.Get(field)
+	if theirs != first.form.Get(field) && !strings.Contains(stale.text, "replaces their value") {
+		u.Errorf("the conflict does not show the other value %q:\n%s", theirs, stale.text)
+	}
+	for name, value := range current {
 		if got := stale.form.Get(name); name != field && name != "page" && got != value[0] {
 			u.Errorf("after the conflict %s is %q, want the current %q", name, got, value[0])
 		}

@@ -106,7 +106,7 @@ func createSchedule(ctx context.Context, f *form) (saver, error) {
 	}
 	bind(f, "name", "Name", &s.Name, line("")).Required = true
 	if s.Workflow == "" {
-		bindTask(f, &s.Graph, "", "")
+		bindTask(ctx, f, &s.Graph, "", "")
 	} else {
 		f.Notes = []string{"Each run starts the workflow " + s.Workflow + "."}
 		res, _ := call(ctx, f.api.GetWorkflow, &apiv1.GetWorkflowRequest{Namespace: f.namespace, Name: s.Workflow})

@@ -53,7 +53,7 @@ func setSource(ctx context.Context, f *form) (saver, error) {
 	if q.CreateOnly = f.name == ""; q.CreateOnly {
 		f.Notes = []string{"Senders post to /hooks/NAMESPACE/NAME on any node."}
 		bind(f, "name", "Name", &name.Source, line("")).Required = true
-		bindTask(f, &s.Graph, "", "")
+		bindTask(ctx, f, &s.Graph, "", "")
 	} else {
 		res, err := call(ctx, f.api.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: f.namespace, Source: f.name})
 		if len(res.GetSources()) != 1 || res.Sources[0].GetRevision() == "" { // a leader of 0.9 omits the graph
@@ -61,7 +61,7 @@ func setSource(ctx context.Context, f *form) (saver, error) {
 		}
 		s = res.Sources[0].GetSource()
 		q.ExpectedRevision = f.edits(res.Sources[0].GetRevision())
-		bindRouting(f, s)
+		bindRouting(ctx, f, s)
 	}
 	q.Source = s
 	var secret string
@@ -76,7 +76,7 @@ func setSource(ctx context.Context, f *form) (saver, error) {
 
 // bindRouting adds the fields for what a source does with a message. It offers a task only if the
 // form can build the same graph again.
-func bindRouting(f *form, s *apiv1.WebhookSource) {
+func bindRouting(ctx context.Context, f *form, s *apiv1.WebhookSource) {
 	if s.Signal != "" {
 		bind(f, "signal", "Signal", &s.Signal, line("")).Required = true
 		bind(f, "about", "JSON pointer to its subject", &s.About, line("")).Required = true
@@ -84,7 +84,7 @@ func bindRouting(f *form, s *apiv1.WebhookSource) {
 	if g, err := dag.Decode(s.Graph); err == nil {
 		first := g.Step(0)
 		if plain, _ := oneTask(first.Task, first.Options.Queue); bytes.Equal(plain, s.Graph) {
-			bindTask(f, &s.Graph, first.Task, first.Options.Queue)
+			bindTask(ctx, f, &s.Graph, first.Task, first.Options.Queue)
 		} else {
 			f.Notes = []string{"Its messages start the workflow " + g.Name + ", which the command line can replace."}
 		}

@@ -3,7 +3,7 @@
 //
 // A revision is a digest of the settings. A counter or an update time would not do: every worker
 // sets its schedules again when it starts, which would invalidate all open forms. A digest also
-// needs no stored field. It leaves out secrets, pauses and counters.
+// needs no stored field. It leaves out pauses and counters, and reveals no secret.
 //
 // Log entries hold revisions, so the digest of given settings must never change. A setting that is
 // added later may enter it only when it differs from its default.

@@ -95,7 +95,7 @@ func (v View) schedule(namespace, name string) *ScheduleView {
 		Set: &fsmpb.SetSchedule{
 			Namespace: namespace, Name: name, Cron: s.cron, EveryMs: s.everyMS, Zone: s.zone, ZoneData: s.zoneData, Graph: s.graph,
 			Input: &fsmpb.Value{Inline: s.input}, RetainMs: s.retainMS, Options: s.options, Missed: s.missed, MissedMax: s.missedMax,
-			Overlap: s.overlap, StartMs: s.startMS, EndMs: s.endMS, JitterMs: s.jitterMS, LateMs: s.lateLimit(), Paused: a.paused, ByName: s.byName,
+			Overlap: s.overlap, StartMs: s.startMS, EndMs: s.endMS, JitterMs: s.jitterMS, LateMs: s.lateMS, Paused: a.paused, ByName: s.byName,
 		},
 		Workflow: s.workflow, LastTickMS: wall(a.lastHandled), CreatedMS: v.State.Shown(s.createdMS),
 		UpdatedMS: v.State.Shown(s.updatedMS), Note: s.note(a),

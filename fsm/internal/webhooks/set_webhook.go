@@ -170,7 +170,7 @@ func setHookEndpoint(t *txn.Tx, ns, name string, c *fsmpb.SetWebhook) txn.Answer
 	}
 	if revision.IsSet(c) && t.Since(meta.VersionConditions) {
 		next := hookEndpoint{
-			url: settings.Url, events: settings.Events, workflows: settings.Workflows,
+			url: settings.Url, events: settings.Events, workflows: settings.Workflows, secrets: secrets,
 			parallel:  cmp.Or(settings.Parallel, parallelDefault),
 			timeoutMS: cmp.Or(settings.TimeoutMs, timeoutDefaultMS),
 		}
@@ -285,6 +285,13 @@ func nextSecrets(old [][]byte, c *fsmpb.SetWebhook) ([][]byte, *refusal.Refusal)
 	return c.Secrets, nil
 }
 
+// traceOf lets a revision show a rotation, so that a stale one cannot evict the secret that is in use. Readers
+// see revisions, so it has only one byte of a digest: too little to confirm a guess.
+func traceOf(secrets [][]byte) uint64 {
+	sum := sha256.Sum256(bytes.Join(secrets, nil))
+	return uint64(len(secrets))<<8 | uint64(sum[0])
+}
+
 // revision returns "" for a source that has not been set yet.
 func (s *hookSource) revision() string {
 	if s.scheme == "" {
@@ -295,7 +302,7 @@ func (s *hookSource) revision() string {
 	e.Strs(s.events)
 	e.Raw(s.graph[:])
 	e.Bytes(s.options)
-	e.Uints([]uint64{uint64(s.toleranceMS), uint64(s.maxBytes), uint64(s.retainMS)})
+	e.Uints([]uint64{uint64(s.toleranceMS), uint64(s.maxBytes), uint64(s.retainMS), traceOf(s.secrets)})
 	return revision.Of(e)
 }
 
@@ -308,6 +315,6 @@ func (p *hookEndpoint) revision() string {
 	e.Str(p.url)
 	e.Strs(p.events)
 	e.Strs(p.workflows)
-	e.Uints([]uint64{uint64(p.parallel), uint64(p.timeoutMS)})
+	e.Uints([]uint64{uint64(p.parallel), uint64(p.timeoutMS), traceOf(p.secrets)})
 	return revision.Of(e)
 }

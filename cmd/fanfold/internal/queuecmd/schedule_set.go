@@ -146,6 +146,9 @@ func setGraph(a *cli.App, m *apiv1.Schedule, task, queue string, args []string, 
 		graph, err = cli.WithQueue(m.GetGraph(), queue)
 	default:
 		graph, err = a.ReadGraph(task, queue, args)
+		if err == nil && task != "" && m.GetWorkflow() == "" {
+			graph, err = keepTaskSettings(graph, m.GetGraph())
+		}
 	}
 	if err == nil {
 		graph, err = limits.Override(graph)

@@ -61,9 +61,10 @@ stays valid.`,
 			if task != "" && source.Signal != "" {
 				return exit.Usagef("--task and --signal are mutually exclusive: a single task cannot receive signals")
 			}
+			var graph *dag.Graph
 			if task != "" || len(args) > 1 || queue != "" {
-				graph, err := a.ReadGraph(task, queue, args[1:])
-				if err != nil {
+				var err error
+				if graph, err = a.ReadGraph(task, queue, args[1:]); err != nil {
 					return err
 				}
 				source.Graph = dag.Encode(graph)
@@ -89,9 +90,16 @@ stays valid.`,
 				Name: sourceName(namespace, args[0]), Source: &source, Secrets: keys, Rotate: rotate,
 			}
 			for _, old := range known.GetSources() {
-				if old.GetName() == args[0] {
-					request.ExpectedRevision = old.GetRevision()
-					mergeSource(&source, old, cmd.Flags().Changed)
+				if old.GetName() != args[0] {
+					continue
+				}
+				request.ExpectedRevision = old.GetRevision()
+				mergeSource(&source, old, cmd.Flags().Changed)
+				if task != "" {
+					if graph, err = keepTaskSettings(graph, old.GetSource().GetGraph()); err != nil {
+						return err
+					}
+					source.Graph = dag.Encode(graph)
 				}
 			}
 			if source.Signal == "" && source.Graph == nil {
