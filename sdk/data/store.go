@@ -75,6 +75,19 @@ var ErrChanged = store.ErrChanged
 // workers run as one user on one machine. A shared directory must have the same path on every
 // machine. The address is recorded in the job, so only the planning worker's setting matters.
 func Address() (string, error) {
+	address, err := locateStore()
+	if err != nil || os.Getenv(AddressVariable) != "" {
+		return address, err
+	}
+	if err := makePrivate(address); err != nil {
+		return "", fmt.Errorf("the default data store is not private: set %s to another directory: %w",
+			AddressVariable, err)
+	}
+	return address, nil
+}
+
+// locateStore is Address for callers that store none of the user's data, and so must create no directory.
+func locateStore() (string, error) {
 	if address := os.Getenv(AddressVariable); address != "" {
 		if strings.Contains(address, "://") {
 			return address, nil
@@ -85,11 +98,7 @@ func Address() (string, error) {
 	if err != nil {
 		dir = os.TempDir()
 	}
-	dir = filepath.Join(dir, "fanfold-data")
-	if err := makePrivate(dir); err != nil {
-		return "", fmt.Errorf("the default data store is not private: set %s to another directory: %w", AddressVariable, err)
-	}
-	return dir, nil
+	return filepath.Join(dir, "fanfold-data"), nil
 }
 
 // makePrivate creates a directory for its owner only, or closes an existing one to others.

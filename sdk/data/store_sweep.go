@@ -37,7 +37,7 @@ var Sweeping = &sdk.Chore{Name: "sweep the store", Every: 5 * time.Minute, Do: f
 func Sweep(ctx context.Context, c *sdk.Client) error { return sweep(ctx, c, 0) }
 
 func sweep(ctx context.Context, c *sdk.Client, fresh time.Duration) error {
-	address, err := Address()
+	address, err := locateStore()
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func sweep(ctx context.Context, c *sdk.Client, fresh time.Duration) error {
 // hold files in the store at [Address]. Files that no other job holds are deleted a week after they
 // were written. After a restore, call it once the workers of all namespaces have started.
 func Forget(ctx context.Context, cluster string) error {
-	address, err := Address()
+	address, err := locateStore()
 	if err != nil {
 		return err
 	}

@@ -83,4 +83,19 @@ var Fields = NewTable(
 		Fields: []string{"BulkOperation.top_level"}, Since: 12, Before: Pass,
 		Feature: "an older leader retries the selected children, or rejects them",
 	},
+	Row{
+		Fields: []string{
+			"SetLimitRequest.expected_revision", "SetNamespaceRequest.expected_revision",
+			"SetQueueRequest.expected_revision", "SetScheduleRequest.expected_revision",
+			"SetWebhookRequest.expected_revision", "SendSignalRequest.wait", "ListWebhooksRequest.source",
+		},
+		Since: 12, Before: Pass, Feature: "an older node returns no revision, wait or graph to send back",
+	},
+	Row{
+		Fields: []string{
+			"SetLimitRequest.create_only", "SetNamespaceRequest.create_only", "SetScheduleRequest.create_only",
+			"SetWebhookRequest.create_only",
+		},
+		Since: 12, Before: Pass, Feature: "an older leader replaces the settings, as its own forms do",
+	},
 )
