@@ -401,6 +401,9 @@ var scenarios = withSamples(map[string]scenario{
 	"set_disk_pause": func(*fixture) []*fsmpb.Command {
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_SetDiskPause{SetDiskPause: &fsmpb.SetDiskPause{}}})
 	},
+	"resume_cluster": func(*fixture) []*fsmpb.Command { // the timers that follow have their own scenarios
+		return one(&fsmpb.Command{Kind: &fsmpb.Command_ResumeCluster{ResumeCluster: &fsmpb.ResumeCluster{}}})
+	},
 	"note": func(*fixture) (cmds []*fsmpb.Command) {
 		for range scenarioJobs {
 			cmds = append(cmds, &fsmpb.Command{
