@@ -89,6 +89,7 @@ func TestDashboard_SignsVisitorsInAndChecksTheirOrigin(t *testing.T) {
 		if len(cookies) != 1 || !cookies[0].Secure {
 			t.Errorf("over HTTPS, the sign-in sets %v", cookies)
 		}
+		_, page = read(browser.Get(site.URL + "/fanfold/ui/form?do=task.run"))
 		form := url.Values{
 			"token": regexp.MustCompile(`name="token" value="(.*?)"`).FindStringSubmatch(page)[1:],
 			"do":    {"task.run"}, "name": {"double"}, "input": {"3"}, "force": {"true"},

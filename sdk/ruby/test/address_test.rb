@@ -1,7 +1,6 @@
 # frozen_string_literal: true
 
-require "minitest/autorun"
-require "fanfold"
+require_relative "helper"
 
 # A token travels in clear text only on loopback, or on request.
 class AddressTest < Minitest::Test
