@@ -5,6 +5,7 @@ package embedded
 import (
 	"context"
 	"html"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -28,13 +29,15 @@ func TestDashboard_AFunctionsSignalFormStartsFromItsType(t *testing.T) {
 		go worker.Run(t.Context())
 		job := must(review.Submit(t.Context(), n.Client(), 0))
 		page := ""
-		for deadline := time.Now().Add(time.Minute); !strings.Contains(page, "Value of verdict"); {
+		link := regexp.MustCompile(`href="(form\?[^"]*do=job\.signal[^"]*wait=[1-9][^"]*)"`)
+		for deadline := time.Now().Add(time.Minute); !link.MatchString(page); {
 			if time.Now().After(deadline) {
 				t.Fatalf("the page has no form:\n%s", page)
 			}
 			time.Sleep(10 * time.Millisecond)
 			page = html.UnescapeString(dashboardPage(n, "job?id="+job.ID(), "").Body.String())
 		}
+		page = html.UnescapeString(dashboardPage(n, link.FindStringSubmatch(page)[1], "").Body.String())
 		if !strings.Contains(strings.Join(strings.Fields(page), ""), `>{"note":"","yes":false}</textarea>`) {
 			t.Errorf("the form does not start from the type:\n%s", page)
 		}
