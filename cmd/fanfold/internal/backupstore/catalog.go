@@ -156,7 +156,7 @@ func filter(all []Backup, match func(Backup) bool) []Backup {
 
 // Selection says which backup to restore.
 type Selection struct {
-	Cluster string    // "" for the cluster with the newest backup
+	Cluster string    // may be "" unless there is a choice between clusters
 	Until   time.Time // unless zero, later backups are ignored
 }
 
