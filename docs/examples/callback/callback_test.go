@@ -169,6 +169,7 @@ func TestCallback_LateDoesNotConfirmARetryOfTheJob(t *testing.T) {
 	inBank(t, func(b *bank) {
 		b.pay("visa")
 		first := <-b.started
+		synctest.Wait() // the retry of a function that was canceled during a step would need an answer
 		b.must(b.job.Cancel(b.Context(), "by the customer"))
 		b.want("")
 		b.must(b.cluster.Client().Retry(b.Context(), b.job.ID()))
