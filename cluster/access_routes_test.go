@@ -51,6 +51,7 @@ func handlers(pages []string) map[string][]route {
 		pageRoutes = append(pageRoutes, route{path: "/ui/" + name, local: true})
 	}
 	report := `{"session":"1","reports":[{"lease":"` + strings.Repeat("A", 54) + `","result":1}]}`
+	upload := "/v1/worker/upload?session=1&size=1&id=" + strings.Repeat("0", 32)
 	return map[string][]route{
 		`path`:                          rpcRoutes(),
 		`httpapi.Path`:                  {{path: "/v1/nothing", local: true}},
@@ -61,6 +62,7 @@ func handlers(pages []string) map[string][]route {
 		`"POST /v1/worker/poll"`:        {{path: "/v1/worker/poll", body: `{"tasks":["other"]}`}},
 		`"POST /v1/worker/heartbeat"`:   {{path: "/v1/worker/heartbeat", body: `{"session":"1"}`}},
 		`"POST /v1/worker/report"`:      {{path: "/v1/worker/report", body: report}},
+		`"POST /v1/worker/upload"`:      {{path: upload, body: "1", kind: "application/octet-stream"}},
 		`"GET /backup"`:                 {{path: "/backup"}, {path: "/backup", relayed: true}},
 		`"GET /backup/changes"`:         {{path: "/backup/changes?after=0"}},
 		`"GET /metrics"`:                {{path: "/metrics", local: true}, {path: "/metrics", relayed: true}},

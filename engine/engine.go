@@ -128,6 +128,7 @@ type Engine struct {
 	log         Log
 	inbox       *inbox
 	admission   *admission
+	uploads     uploadBuffers
 	stats       stats
 	throttleLog throttleLog
 	ran         atomic.Bool

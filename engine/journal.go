@@ -36,7 +36,7 @@ func (s *Stream) WriteJournals(ctx context.Context, cmds []*fsmpb.Command, fence
 	return s.pushWait(ctx, r)
 }
 
-// heard restarts the heartbeat timeouts of attempts.
+// heard restarts the heartbeat timeouts of attempts whose writes have arrived.
 func (b *progressBoard) heard(fences []fsm.Fence, now time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -44,5 +44,6 @@ func (b *progressBoard) heard(fences []fsm.Fence, now time.Duration) {
 		if p := b.heartbeats[f]; p != nil {
 			p.lastHeard = now
 		}
+		delete(b.finished, f)
 	}
 }

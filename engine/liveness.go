@@ -253,7 +253,7 @@ func (s *sessions) untilCheck(now time.Duration) time.Duration {
 }
 
 // needsChecks reports whether a session has no stream, is silent, or has an attempt with a
-// heartbeat timeout.
+// heartbeat timeout or an upload.
 func (s *sessions) needsChecks() bool {
 	for _, sess := range s.byID {
 		if sess.stream == nil || sess.away || sess.progress.hasHeartbeats() {

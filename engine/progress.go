@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"sync"
+	"time"
 
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -29,6 +30,8 @@ type progressBoard struct {
 	mu         sync.Mutex // guards the fields below
 	all        map[fsm.Fence]Progress
 	heartbeats map[fsm.Fence]*taskHeartbeat // attempts with a heartbeat timeout
+	finished   map[fsm.Fence]finishedAttempt
+	lastUpload time.Duration // by mono; see noteUpload
 }
 
 // Progress records the progress of an attempt. At most twice as many attempts are kept as the
@@ -51,10 +54,11 @@ func (s *Stream) Progress(f fsm.Fence, p Progress) {
 func (b *progressBoard) forget(fences []fsm.Fence) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.all) > 0 || len(b.heartbeats) > 0 {
+	if len(b.all) > 0 || len(b.heartbeats) > 0 || len(b.finished) > 0 {
 		for _, f := range fences {
 			delete(b.all, f)
 			delete(b.heartbeats, f)
+			delete(b.finished, f)
 		}
 	}
 }

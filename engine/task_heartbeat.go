@@ -33,7 +33,7 @@ func (b *progressBoard) watch(f fsm.Fence, task fsm.TaskRef, limitMS int64, now 
 func (b *progressBoard) hasHeartbeats() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.heartbeats) > 0
+	return len(b.heartbeats)+len(b.finished) > 0
 }
 
 // expired returns a TimeOutTask command for each attempt that has missed its heartbeat, and stops
@@ -43,8 +43,9 @@ func (b *progressBoard) expired(session uint64, now, gap time.Duration, held boo
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for f, p := range b.heartbeats {
+		_, isFinished := b.finished[f]
 		switch {
-		case gap > p.limit/2:
+		case gap > p.limit/2, isFinished:
 			p.lastHeard = now
 		case held:
 			p.lastHeard = min(now, p.lastHeard+gap)
@@ -64,17 +65,26 @@ func (e *Engine) loadTaskHeartbeats(v *fsm.View) error {
 		return err
 	}
 	for _, p := range all {
-		if sess := e.sessions.byID[p.Session]; sess != nil {
+		sess := e.sessions.byID[p.Session]
+		if sess != nil && p.LimitMS > 0 {
 			sess.progress.watch(p.Fence, p.Task, p.LimitMS, e.mono())
+		}
+		if sess != nil && p.Finished {
+			sess.progress.watchUpload(p.Fence, finishedAttempt{task: p.Task, since: e.mono()})
 		}
 	}
 	return nil
 }
 
-// timeOutAttempts proposes a timeout for each attempt that has missed its heartbeat.
+// timeOutAttempts proposes a timeout for each attempt that has missed its heartbeat, or whose upload
+// has stalled.
 func (e *Engine) timeOutAttempts(now, gap time.Duration) {
 	for _, sess := range e.sessions.byID {
-		for _, cmd := range sess.progress.expired(sess.id, now, gap, sess.waiting.Load() > 0) {
+		held := sess.waiting.Load() > 0
+		for _, cmd := range sess.progress.stalled(sess, now, gap, held) {
+			e.enqueue(sess.namespace, cmd)
+		}
+		for _, cmd := range sess.progress.expired(sess.id, now, gap, held) {
 			e.cfg.Logger.Info("attempt missed its heartbeat timeout", "session", sess.id, "task", cmd.GetTimeOutTask().GetTask())
 			e.enqueue(sess.namespace, cmd)
 		}

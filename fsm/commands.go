@@ -63,6 +63,7 @@ var commands = []command{
 	row(inOrder, (*fsmpb.Command).GetFailTask, journal.FailOrWait),
 	row(inOrder, (*fsmpb.Command).GetReleaseTask, journal.ReleaseTask),
 	row(inOrder, (*fsmpb.Command).GetTimeOutTask, worker.TimeOutTask),
+	row(inOrder, (*fsmpb.Command).GetMarkFinished, worker.MarkFinished).since(meta.VersionFinished),
 	row(inOrder, (*fsmpb.Command).GetSaveTask, worker.SaveTask),
 	row(deferrable, (*fsmpb.Command).GetWriteJournal, journal.Write).since(meta.VersionFunctions),
 	row(deferrable, (*fsmpb.Command).GetTellJob, worker.TellJob).since(meta.VersionManageJobs),

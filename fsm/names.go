@@ -243,6 +243,7 @@ const (
 	VersionBreakpoints = meta.VersionBreakpoints
 	VersionConditions  = meta.VersionConditions
 	VersionMetricsRole = meta.VersionMetricsRole
+	VersionFinished    = meta.VersionFinished
 	VersionBounds      = meta.VersionBounds
 	VersionAudit       = meta.VersionAudit
 	// VersionDiskPause is the version from which SetDiskPause may be proposed.
@@ -405,6 +406,11 @@ func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command {
 // ParseJobID reads the text form of a job id.
 func ParseJobID(s string) (JobID, error) {
 	return record.ParseJobID(s)
+}
+
+// TaskRefOf converts a protobuf task, and reports whether it is valid.
+func TaskRefOf(p *fsmpb.TaskRef) (TaskRef, bool) {
+	return record.TaskRefOf(p)
 }
 
 // FenceOf converts a protobuf fencing token. The result for nil matches no lease.

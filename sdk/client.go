@@ -209,7 +209,7 @@ func newClient(cfg ClientConfig, urls []string, folder *certs.Folder) *Client {
 	c.connections = conn.NewLifetime()
 	c.router = conn.NewRouter(c.connections.Context(), conn.Config{
 		URLs: urls, Secure: c.secure, Status: c.clusterStatus, TestStream: c.testStream, OnSearch: c.reach.record,
-		SendProbe: c.sendProbe, Stability: &c.stability,
+		Stability: &c.stability,
 	})
 	if c.http == nil {
 		c.ownsHTTP = true
@@ -288,12 +288,6 @@ func (c *Client) clusterStatus(ctx context.Context, base string) (*apiv1.Cluster
 		return nil, err
 	}
 	return res, nil
-}
-
-// sendProbe implements conn.Config.SendProbe.
-func (c *Client) sendProbe(ctx context.Context, base string, request *apiv1.ClusterStatusRequest) error {
-	_, err := c.stub(base).ClusterStatus(ctx, request)
-	return err
 }
 
 // testStream implements conn.Config.TestStream.

@@ -55,8 +55,6 @@ type callOptions struct {
 	state   *callState    // updated around each try; may be nil
 	// transfer is "upload" or "download" if the call moves a large value.
 	transfer string
-	// resultBytes is the size of a result's chunk, which gets more time on a slow uplink.
-	resultBytes int
 }
 
 // callState is the progress of a shared submit request, for callers that give up before it ends.
@@ -117,7 +115,7 @@ func (c *Client) retry(ctx context.Context, p callOptions, f func(context.Contex
 		base, api := c.pick(ctx)
 		p.state.set(last, unknown, true)
 		try := func(ctx context.Context) error { return f(ctx, api) }
-		err := c.router.Try(ctx, base, pause.n, p.timeout, p.resultBytes, try)
+		err := c.router.Try(ctx, base, pause.n, p.timeout, try)
 		if err == nil {
 			return nil
 		}

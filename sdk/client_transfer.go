@@ -42,9 +42,5 @@ func (c *Client) noteRetriedTransfer(transfer string, began time.Time, err error
 	if time.Since(began) < transferWarnAfter || !c.transferWarnings.isDue() {
 		return
 	}
-	warning := "the " + transfer + " of a large value keeps failing, and is retried"
-	if transfer == uploadCall.transfer { // too many at once make each other time out
-		warning += "; on a slow link, upload fewer at once (in a worker, lower the concurrency)"
-	}
-	c.log.Warn(warning, "error", err)
+	c.log.Warn("the "+transfer+" of a large value keeps failing, and is retried", "error", err)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 func TestWorker_WarnsOfAnUploadThatKeepsFailing(t *testing.T) {
-	const warning = "the upload of a large value keeps failing"
+	const warning = "the upload of a result keeps failing"
 	for _, test := range []struct {
 		outage   time.Duration
 		warnings int
@@ -39,8 +39,8 @@ func TestWorker_WarnsOfAnUploadThatKeepsFailing(t *testing.T) {
 			if report.GetResult().GetBlob() == nil {
 				t.Errorf("the report is %v, want the result", report)
 			}
-			wantEqual(t, strings.Count(l.clientLogs.String(), warning), test.warnings)
-			wantEqual(t, strings.Count(l.clientLogs.String(), "bad gateway"), test.warnings)
+			wantEqual(t, strings.Count(l.logs.String(), warning), test.warnings)
+			wantEqual(t, strings.Count(l.logs.String(), "bad gateway"), test.warnings)
 			s.ack("", report)
 			stop()
 			s.leave()
@@ -49,24 +49,19 @@ func TestWorker_WarnsOfAnUploadThatKeepsFailing(t *testing.T) {
 	}
 }
 
-// On a full link, every connection is lost before a large report has passed.
-func TestWorker_WarnsOfAReportThatOutlivesItsLinks(t *testing.T) {
-	for _, test := range []struct{ size, links, warnings int }{{100 << 10, 1, 0}, {100 << 10, 3, 1}, {100, 3, 0}} {
+func TestWorker_DeliversResultsToANodeOfRelease09(t *testing.T) {
+	for _, size := range []int{100 << 10, 300 << 10} {
 		synctest.Test(t, func(t *testing.T) {
 			large := sdk.NewTask("large", func(context.Context, int) (string, error) {
-				return strings.Repeat("x", test.size), nil
+				return strings.Repeat("x", size-len(`""`)), nil
 			})
 			l, stop, done := startWorker(t, sdk.WorkerConfig{}, large)
+			l.node.isRelease09 = true
 			s := l.next(t, false)
 			s.assign("large", "1", 0, 1)
 			report := s.reports(1)[0]
-			for range test.links {
-				time.Sleep(3 * time.Second)
-				s.kill()
-				s = l.next(t, true)
-				s.reports(1)
-			}
-			wantEqual(t, strings.Count(l.clientLogs.String(), "keeps failing"), test.warnings)
+			result := report.GetResult()
+			wantEqual(t, len(result.GetInline())+len(l.node.blobs[string(result.GetBlob().GetId())]), size)
 			s.ack("", report)
 			stop()
 			s.leave()
@@ -75,53 +70,20 @@ func TestWorker_WarnsOfAReportThatOutlivesItsLinks(t *testing.T) {
 	}
 }
 
-func TestWorker_UploadsAResultOnASlowLink(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		large := sdk.NewTask("large", func(context.Context, int) (string, error) {
-			return strings.Repeat("x", 300<<10), nil
-		})
-		l, stop, done := startWorker(t, sdk.WorkerConfig{}, large)
-		const perChunk = 45 * time.Second // longer than the default timeout of a call
-		l.node.probeTime = perChunk / 2
-		var tries atomic.Int64
-		l.node.transfer = func() error {
-			if tries.Add(1) > 20 {
-				t.Error("the tries keep timing out")
-				return nil
-			}
-			time.Sleep(perChunk)
-			return nil
-		}
-		s := l.next(t, false)
-		s.assign("large", "1", 0, 1)
-		report := s.reports(1)[0]
-		if report.GetResult().GetBlob() == nil {
-			t.Errorf("the report is %v, want the result", report)
-		}
-		s.ack("", report)
-		stop()
-		s.leave()
-		<-done
-		time.Sleep(perChunk) // the node's handlers end
-	})
-}
-
-func TestWorker_EndsTheSlowUploadOfACanceledTask(t *testing.T) {
+func TestWorker_EndsTheUploadOfACanceledTask(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		large := sdk.NewTask("large", func(context.Context, int) (string, error) {
 			return strings.Repeat("x", 4<<20), nil
 		})
 		l, stop, done := startWorker(t, sdk.WorkerConfig{}, large)
-		const perChunk = 20 * time.Second
-		l.node.probeTime = perChunk / 4
 		l.node.transfer = func() error {
-			time.Sleep(perChunk)
+			time.Sleep(2 * time.Second)
 			return nil
 		}
 		s := l.next(t, false)
 		s.assign("large", "1", 0, 1)
-		for began := time.Now(); time.Since(began) < 2*time.Minute; { // by then, the chunks pass
-			s.answer(<-s.in)
+		if m := <-s.in; len(m.Finished) != 1 {
+			t.Errorf("the worker has sent %v, want that the handler has finished", m)
 		}
 		revoke := &apiv1.Revoke{Fence: &apiv1.Fence{Index: 1}, Cause: "JOB_CANCELED"}
 		s.send(&apiv1.WorkResponse{Revokes: []*apiv1.Revoke{revoke}})
@@ -133,6 +95,28 @@ func TestWorker_EndsTheSlowUploadOfACanceledTask(t *testing.T) {
 		stop()
 		s.leave()
 		<-done
+		time.Sleep(2 * time.Second) // the node's handler ends
+	})
+}
+
+func TestWorker_ADrainEndsWhenItsUploadStalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		large := sdk.NewTask("large", func(context.Context, int) (string, error) {
+			return strings.Repeat("x", 300<<10), nil
+		})
+		l, stop, done := startWorker(t, sdk.WorkerConfig{}, large)
+		l.node.transfer = func() error { return connect.NewError(connect.CodeUnavailable, errors.New("bad gateway")) }
+		s := l.next(t, false)
+		s.assign("large", "1", 0, 1)
+		<-s.in
+		began := time.Now()
+		stop()
+		s.leave()
+		<-done
+		if took := time.Since(began); took < 59*time.Second || took > 63*time.Second {
+			t.Errorf("the drain took %v, want four TTLs", took)
+		}
+		wantEqual(t, l.logs.has("unconfirmed results"), true)
 	})
 }
 
@@ -162,7 +146,7 @@ func TestWorker_KeepsAResultWhoseUploadIsRejected(t *testing.T) {
 			if n := rejections.Load(); n > 20 {
 				t.Errorf("after %v, the upload was tried %d times in 20 s", code, n)
 			}
-			wantEqual(t, strings.Count(l.clientLogs.String(), "blocked"), 1)
+			wantEqual(t, strings.Count(l.logs.String(), "blocked"), 1)
 			s.ack("", report)
 			stop()
 			s.leave()

@@ -36,8 +36,9 @@ type scripted struct {
 	work       func(ctx context.Context, s *workStream) error
 	call       func(method string, msg any) (any, error)
 	transfer   func() error             // fails an upload or a download; may be nil
-	probeTime  time.Duration            // how long a probe of the link takes
 	value      func(*valueStream) error // serves a download in place of the ten digits; may be nil
+	// isRelease09 makes the node lack Upload.
+	isRelease09 bool
 
 	mu    sync.Mutex
 	blobs map[string][]byte
@@ -49,15 +50,7 @@ type (
 	workStream   = connect.BidiStream[apiv1.WorkRequest, apiv1.WorkResponse]
 )
 
-func (s *scripted) ClusterStatus(
-	ctx context.Context, r *apiv1.ClusterStatusRequest,
-) (*apiv1.ClusterStatusResponse, error) {
-	if isProbe := len(r.ProtoReflect().GetUnknown()) > 0; isProbe {
-		select {
-		case <-time.After(s.probeTime):
-		case <-ctx.Done():
-		}
-	}
+func (s *scripted) ClusterStatus(context.Context, *apiv1.ClusterStatusRequest) (*apiv1.ClusterStatusResponse, error) {
 	return &apiv1.ClusterStatusResponse{NodeId: s.address, LeaderId: s.leader, LeaderAddress: s.leader}, nil
 }
 
@@ -133,6 +126,20 @@ func (s *scripted) PutChunk(_ context.Context, r *apiv1.PutChunkRequest) (*apiv1
 	}
 	s.blobs[string(r.Blob)] = append(s.blobs[string(r.Blob)], r.Data...)
 	return &apiv1.PutChunkResponse{}, nil
+}
+
+func (s *scripted) Upload(ctx context.Context, r *apiv1.UploadRequest) (*apiv1.UploadResponse, error) {
+	if s.isRelease09 {
+		return s.UnimplementedFanfoldHandler.Upload(ctx, r)
+	}
+	if _, err := s.PutChunk(ctx, &apiv1.PutChunkRequest{Blob: r.Id, Data: r.Data}); err != nil {
+		return nil, err
+	}
+	res := &apiv1.UploadResponse{Offset: r.Offset + uint64(len(r.Data))}
+	if res.Offset == r.Size {
+		res.Blob = &apiv1.Blob{Id: r.Id, Size: r.Size}
+	}
+	return res, nil
 }
 
 func (s *scripted) transferError() error {
@@ -242,11 +249,13 @@ func (l *logs) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-func (l *logs) has(text string) bool {
+func (l *logs) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return strings.Contains(l.b.String(), text)
+	return l.b.String()
 }
+
+func (l *logs) has(text string) bool { return strings.Contains(l.String(), text) }
 
 func within(t *testing.T, d time.Duration) context.Context {
 	t.Helper()

@@ -51,7 +51,8 @@ type WorkerConfig struct {
 	// the tasks under a concurrency limit, a unique key or a compensation, with [ErrLeaseLost].
 	LeaseTTL time.Duration
 	// DrainTimeout is the grace period for running tasks at shutdown. Five seconds before its end,
-	// but not before half of it, their contexts are canceled. At its end Run returns. Default 25 s.
+	// but not before half of it, their contexts are canceled. At its end Run returns, unless
+	// results are still being uploaded. Default 25 s.
 	DrainTimeout time.Duration
 	// ExitWhenStuck makes Run shut down and return [ErrStuck] when [Worker.Healthy] would fail. End
 	// the process then, so that its supervisor restarts it: nothing else stops a stuck handler.
@@ -237,7 +238,7 @@ func (w *Worker) add(core *taskCore) {
 // Run runs tasks until ctx is done, then shuts down gracefully. It stops taking tasks and waits for
 // the running ones. Shortly before the end of DrainTimeout it cancels their contexts with cause
 // [ErrDraining], except for those with [AtMostOnce]. At its end it releases the remaining tasks,
-// without counting an attempt, and returns nil.
+// without counting an attempt. It returns nil when the uploads of results have ended or stalled.
 //
 // A task under a concurrency limit, a unique key, a compensation or [AtMostOnce] is not released
 // while its handler runs. It keeps its lease after Run has returned, until the handler returns or the

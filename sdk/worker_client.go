@@ -3,7 +3,6 @@ package sdk
 import (
 	"context"
 	"errors"
-	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -71,12 +70,8 @@ func (c workerClient) HasView(ctx context.Context, job, view string) (has, denie
 	return !at.IsZero(), isDenied(err)
 }
 
-func (c workerClient) Upload(ctx context.Context, doc []byte, wanted func() bool) (*apiv1.Value, error) {
-	return c.valueWhile(ctx, doc, wanted)
-}
-
-func (c workerClient) NoteRetriedUpload(began time.Time, err error) {
-	c.noteRetriedTransfer(uploadCall.transfer, began, err)
+func (c workerClient) Value(ctx context.Context, doc []byte) (*apiv1.Value, error) {
+	return c.value(ctx, doc)
 }
 
 // workerErrors implements worker.Errors.

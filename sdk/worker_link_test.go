@@ -129,7 +129,7 @@ func TestWorker_UploadsAnExpiredResultAgain(t *testing.T) {
 		s.ack("NOT_FOUND", expired, expired)
 		again := s.reports(1)[0]
 		was, is := expired.GetResult().GetBlob(), again.GetResult().GetBlob()
-		if is == nil || string(is.Id) == string(was.Id) || string(is.Sha256) != string(was.Sha256) {
+		if is == nil || string(is.Id) == string(was.Id) || is.Size != was.Size {
 			t.Errorf("%v after %v", again, expired)
 		}
 		s.ack("", again)

@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"log/slog"
 	"runtime"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,12 +20,10 @@ import (
 
 // leaderScript is a scripted leader. It passes each of the worker's streams to the test.
 type leaderScript struct {
-	clientLogs logText
-	dialDelay  atomic.Int64 // a time.Duration
-	node       *scripted
-	streams    chan *leaderStream
-	logs       logs
-	worker     *sdk.Worker
+	node    *scripted
+	streams chan *leaderStream
+	logs    logs
+	worker  *sdk.Worker
 }
 
 type leaderStream struct {
@@ -70,12 +67,8 @@ func startWorker(t *testing.T, cfg sdk.WorkerConfig, tasks ...sdk.Registrable) (
 	}}
 	serve(t, n, "a:1", node)
 	cfg.Name, cfg.Logger = "w", l.logs.logger()
-	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		time.Sleep(time.Duration(l.dialDelay.Load()))
-		return n.Dialer("client")(ctx, network, address)
-	}
 	client, err := sdk.NewClient(sdk.ClientConfig{
-		Addresses: []string{"a:1"}, Dialer: dial, Logger: l.clientLogs.logger(),
+		Addresses: []string{"a:1"}, Dialer: n.Dialer("client"), Logger: slog.New(slog.DiscardHandler),
 	})
 	check(t, err)
 	t.Cleanup(func() { client.Close() })

@@ -300,7 +300,7 @@ func (x Bulk_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Bulk_Action.Descriptor instead.
 func (Bulk_Action) EnumDescriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{51, 0}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{52, 0}
 }
 
 // Entry is the data of one Raft log entry, after one format byte (fsm.FormatEntry).
@@ -444,6 +444,7 @@ type Command struct {
 	//	*Command_BindJob
 	//	*Command_TellJob
 	//	*Command_ChangeInput
+	//	*Command_MarkFinished
 	//	*Command_SetMap
 	//	*Command_CompleteItems
 	Kind isCommand_Kind `protobuf_oneof:"kind"`
@@ -1139,6 +1140,15 @@ func (x *Command) GetChangeInput() *ChangeInput {
 	return nil
 }
 
+func (x *Command) GetMarkFinished() *MarkFinished {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MarkFinished); ok {
+			return x.MarkFinished
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetSetMap() *SetMap {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_SetMap); ok {
@@ -1470,6 +1480,10 @@ type Command_ChangeInput struct {
 	ChangeInput *ChangeInput `protobuf:"bytes,83,opt,name=change_input,json=changeInput,proto3,oneof"` // a client; since version 3
 }
 
+type Command_MarkFinished struct {
+	MarkFinished *MarkFinished `protobuf:"bytes,84,opt,name=mark_finished,json=markFinished,proto3,oneof"` // a worker that uploads a result; since version 12
+}
+
 type Command_SetMap struct {
 	// Maps: 90-94.
 	SetMap *SetMap `protobuf:"bytes,90,opt,name=set_map,json=setMap,proto3,oneof"` // a client; since version 3
@@ -1622,6 +1636,8 @@ func (*Command_BindJob) isCommand_Kind() {}
 func (*Command_TellJob) isCommand_Kind() {}
 
 func (*Command_ChangeInput) isCommand_Kind() {}
+
+func (*Command_MarkFinished) isCommand_Kind() {}
 
 func (*Command_SetMap) isCommand_Kind() {}
 
@@ -5315,10 +5331,13 @@ func (x *ReleaseTask) GetBegun() *BegunStep {
 // TimeOutTask ends an attempt whose handler has missed the step's heartbeat timeout. The engine
 // proposes it, and the fencing token identifies the attempt.
 type TimeOutTask struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Fence         *Fence                 `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
-	Task          *TaskRef               `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Fence   *Fence                 `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
+	Task    *TaskRef               `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`
+	// Instead, the attempt is marked as finished, and its worker has uploaded nothing for this long.
+	// Since version 12.
+	StalledMs     int64 `protobuf:"varint,4,opt,name=stalled_ms,json=stalledMs,proto3" json:"stalled_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5374,6 +5393,82 @@ func (x *TimeOutTask) GetTask() *TaskRef {
 	return nil
 }
 
+func (x *TimeOutTask) GetStalledMs() int64 {
+	if x != nil {
+		return x.StalledMs
+	}
+	return 0
+}
+
+// MarkFinished lifts the timeouts of an attempt whose result is being uploaded.
+type MarkFinished struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Fence         *Fence                 `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
+	Task          *TaskRef               `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`
+	Sequence      uint64                 `protobuf:"varint,4,opt,name=sequence,proto3" json:"sequence,omitempty"` // of the function's write that will follow; 0 for a report
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkFinished) Reset() {
+	*x = MarkFinished{}
+	mi := &file_fsmpb_command_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkFinished) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkFinished) ProtoMessage() {}
+
+func (x *MarkFinished) ProtoReflect() protoreflect.Message {
+	mi := &file_fsmpb_command_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkFinished.ProtoReflect.Descriptor instead.
+func (*MarkFinished) Descriptor() ([]byte, []int) {
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *MarkFinished) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *MarkFinished) GetFence() *Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *MarkFinished) GetTask() *TaskRef {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *MarkFinished) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
 // StartRedrive retries or discards the matching dead jobs of a namespace, oldest first and at a
 // limited rate. It ignores jobs that die after it started.
 type StartRedrive struct {
@@ -5393,7 +5488,7 @@ type StartRedrive struct {
 
 func (x *StartRedrive) Reset() {
 	*x = StartRedrive{}
-	mi := &file_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsmpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5405,7 +5500,7 @@ func (x *StartRedrive) String() string {
 func (*StartRedrive) ProtoMessage() {}
 
 func (x *StartRedrive) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsmpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5418,7 +5513,7 @@ func (x *StartRedrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartRedrive.ProtoReflect.Descriptor instead.
 func (*StartRedrive) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{50}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *StartRedrive) GetId() []byte {
@@ -5500,7 +5595,7 @@ type Bulk struct {
 
 func (x *Bulk) Reset() {
 	*x = Bulk{}
-	mi := &file_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsmpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5512,7 +5607,7 @@ func (x *Bulk) String() string {
 func (*Bulk) ProtoMessage() {}
 
 func (x *Bulk) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsmpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5525,7 +5620,7 @@ func (x *Bulk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bulk.ProtoReflect.Descriptor instead.
 func (*Bulk) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{51}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Bulk) GetAction() Bulk_Action {
@@ -5590,7 +5685,7 @@ type AdvanceBulk struct {
 
 func (x *AdvanceBulk) Reset() {
 	*x = AdvanceBulk{}
-	mi := &file_fsmpb_command_proto_msgTypes[52]
+	mi := &file_fsmpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5602,7 +5697,7 @@ func (x *AdvanceBulk) String() string {
 func (*AdvanceBulk) ProtoMessage() {}
 
 func (x *AdvanceBulk) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[52]
+	mi := &file_fsmpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5615,7 +5710,7 @@ func (x *AdvanceBulk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceBulk.ProtoReflect.Descriptor instead.
 func (*AdvanceBulk) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{52}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *AdvanceBulk) GetId() []byte {
@@ -5661,7 +5756,7 @@ type BulkJob struct {
 
 func (x *BulkJob) Reset() {
 	*x = BulkJob{}
-	mi := &file_fsmpb_command_proto_msgTypes[53]
+	mi := &file_fsmpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5673,7 +5768,7 @@ func (x *BulkJob) String() string {
 func (*BulkJob) ProtoMessage() {}
 
 func (x *BulkJob) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[53]
+	mi := &file_fsmpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5686,7 +5781,7 @@ func (x *BulkJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BulkJob.ProtoReflect.Descriptor instead.
 func (*BulkJob) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{53}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *BulkJob) GetJob() []byte {
@@ -5746,7 +5841,7 @@ type DeadFilter struct {
 
 func (x *DeadFilter) Reset() {
 	*x = DeadFilter{}
-	mi := &file_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsmpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5758,7 +5853,7 @@ func (x *DeadFilter) String() string {
 func (*DeadFilter) ProtoMessage() {}
 
 func (x *DeadFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsmpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5771,7 +5866,7 @@ func (x *DeadFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadFilter.ProtoReflect.Descriptor instead.
 func (*DeadFilter) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{54}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DeadFilter) GetWorkflow() string {
@@ -5827,7 +5922,7 @@ type StopRedrive struct {
 
 func (x *StopRedrive) Reset() {
 	*x = StopRedrive{}
-	mi := &file_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsmpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5839,7 +5934,7 @@ func (x *StopRedrive) String() string {
 func (*StopRedrive) ProtoMessage() {}
 
 func (x *StopRedrive) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsmpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5852,7 +5947,7 @@ func (x *StopRedrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopRedrive.ProtoReflect.Descriptor instead.
 func (*StopRedrive) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{55}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *StopRedrive) GetId() []byte {
@@ -5880,7 +5975,7 @@ type DiscardJob struct {
 
 func (x *DiscardJob) Reset() {
 	*x = DiscardJob{}
-	mi := &file_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsmpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5892,7 +5987,7 @@ func (x *DiscardJob) String() string {
 func (*DiscardJob) ProtoMessage() {}
 
 func (x *DiscardJob) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsmpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5905,7 +6000,7 @@ func (x *DiscardJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardJob.ProtoReflect.Descriptor instead.
 func (*DiscardJob) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{56}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DiscardJob) GetJob() []byte {
@@ -5933,7 +6028,7 @@ type PutChunk struct {
 
 func (x *PutChunk) Reset() {
 	*x = PutChunk{}
-	mi := &file_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsmpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5945,7 +6040,7 @@ func (x *PutChunk) String() string {
 func (*PutChunk) ProtoMessage() {}
 
 func (x *PutChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsmpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5958,7 +6053,7 @@ func (x *PutChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunk.ProtoReflect.Descriptor instead.
 func (*PutChunk) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{57}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PutChunk) GetBlob() []byte {
@@ -5996,7 +6091,7 @@ type HashState struct {
 
 func (x *HashState) Reset() {
 	*x = HashState{}
-	mi := &file_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsmpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6008,7 +6103,7 @@ func (x *HashState) String() string {
 func (*HashState) ProtoMessage() {}
 
 func (x *HashState) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsmpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6021,7 +6116,7 @@ func (x *HashState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashState.ProtoReflect.Descriptor instead.
 func (*HashState) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{58}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *HashState) GetFrom() []byte {
@@ -6048,7 +6143,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_fsmpb_command_proto_msgTypes[59]
+	mi := &file_fsmpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6060,7 +6155,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[59]
+	mi := &file_fsmpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6073,7 +6168,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{59}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *InitCluster) GetId() []byte {
@@ -6094,7 +6189,7 @@ type FinishUpgrade struct {
 
 func (x *FinishUpgrade) Reset() {
 	*x = FinishUpgrade{}
-	mi := &file_fsmpb_command_proto_msgTypes[60]
+	mi := &file_fsmpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6106,7 +6201,7 @@ func (x *FinishUpgrade) String() string {
 func (*FinishUpgrade) ProtoMessage() {}
 
 func (x *FinishUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[60]
+	mi := &file_fsmpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6119,7 +6214,7 @@ func (x *FinishUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgrade.ProtoReflect.Descriptor instead.
 func (*FinishUpgrade) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{60}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FinishUpgrade) GetVersion() uint32 {
@@ -6138,7 +6233,7 @@ type ResumeCluster struct {
 
 func (x *ResumeCluster) Reset() {
 	*x = ResumeCluster{}
-	mi := &file_fsmpb_command_proto_msgTypes[61]
+	mi := &file_fsmpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6150,7 +6245,7 @@ func (x *ResumeCluster) String() string {
 func (*ResumeCluster) ProtoMessage() {}
 
 func (x *ResumeCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[61]
+	mi := &file_fsmpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6163,7 +6258,7 @@ func (x *ResumeCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeCluster.ProtoReflect.Descriptor instead.
 func (*ResumeCluster) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{61}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 // SetDiskPause starts or ends the disk pause, during which the cluster dispatches no task and
@@ -6177,7 +6272,7 @@ type SetDiskPause struct {
 
 func (x *SetDiskPause) Reset() {
 	*x = SetDiskPause{}
-	mi := &file_fsmpb_command_proto_msgTypes[62]
+	mi := &file_fsmpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6189,7 +6284,7 @@ func (x *SetDiskPause) String() string {
 func (*SetDiskPause) ProtoMessage() {}
 
 func (x *SetDiskPause) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[62]
+	mi := &file_fsmpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6202,7 +6297,7 @@ func (x *SetDiskPause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDiskPause.ProtoReflect.Descriptor instead.
 func (*SetDiskPause) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{62}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SetDiskPause) GetPaused() bool {
@@ -6235,7 +6330,7 @@ type SetQueue struct {
 
 func (x *SetQueue) Reset() {
 	*x = SetQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[63]
+	mi := &file_fsmpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6247,7 +6342,7 @@ func (x *SetQueue) String() string {
 func (*SetQueue) ProtoMessage() {}
 
 func (x *SetQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[63]
+	mi := &file_fsmpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6260,7 +6355,7 @@ func (x *SetQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueue.ProtoReflect.Descriptor instead.
 func (*SetQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{63}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SetQueue) GetNamespace() string {
@@ -6358,7 +6453,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_fsmpb_command_proto_msgTypes[64]
+	mi := &file_fsmpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6370,7 +6465,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[64]
+	mi := &file_fsmpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6383,7 +6478,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{64}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Limit) GetNamespace() string {
@@ -6462,7 +6557,7 @@ type SetLimit struct {
 
 func (x *SetLimit) Reset() {
 	*x = SetLimit{}
-	mi := &file_fsmpb_command_proto_msgTypes[65]
+	mi := &file_fsmpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6474,7 +6569,7 @@ func (x *SetLimit) String() string {
 func (*SetLimit) ProtoMessage() {}
 
 func (x *SetLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[65]
+	mi := &file_fsmpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6487,7 +6582,7 @@ func (x *SetLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimit.ProtoReflect.Descriptor instead.
 func (*SetLimit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{65}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SetLimit) GetLimit() *Limit {
@@ -6521,7 +6616,7 @@ type DeleteLimit struct {
 
 func (x *DeleteLimit) Reset() {
 	*x = DeleteLimit{}
-	mi := &file_fsmpb_command_proto_msgTypes[66]
+	mi := &file_fsmpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6533,7 +6628,7 @@ func (x *DeleteLimit) String() string {
 func (*DeleteLimit) ProtoMessage() {}
 
 func (x *DeleteLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[66]
+	mi := &file_fsmpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6546,7 +6641,7 @@ func (x *DeleteLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLimit.ProtoReflect.Descriptor instead.
 func (*DeleteLimit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{66}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeleteLimit) GetLimit() *Limit {
@@ -6573,7 +6668,7 @@ type SaveTask struct {
 
 func (x *SaveTask) Reset() {
 	*x = SaveTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[67]
+	mi := &file_fsmpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6585,7 +6680,7 @@ func (x *SaveTask) String() string {
 func (*SaveTask) ProtoMessage() {}
 
 func (x *SaveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[67]
+	mi := &file_fsmpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6598,7 +6693,7 @@ func (x *SaveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveTask.ProtoReflect.Descriptor instead.
 func (*SaveTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{67}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SaveTask) GetSession() uint64 {
@@ -6691,7 +6786,7 @@ type WriteJournal struct {
 
 func (x *WriteJournal) Reset() {
 	*x = WriteJournal{}
-	mi := &file_fsmpb_command_proto_msgTypes[68]
+	mi := &file_fsmpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6703,7 +6798,7 @@ func (x *WriteJournal) String() string {
 func (*WriteJournal) ProtoMessage() {}
 
 func (x *WriteJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[68]
+	mi := &file_fsmpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6716,7 +6811,7 @@ func (x *WriteJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteJournal.ProtoReflect.Descriptor instead.
 func (*WriteJournal) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{68}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *WriteJournal) GetSession() uint64 {
@@ -6901,7 +6996,7 @@ type JournalRecord struct {
 
 func (x *JournalRecord) Reset() {
 	*x = JournalRecord{}
-	mi := &file_fsmpb_command_proto_msgTypes[69]
+	mi := &file_fsmpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6913,7 +7008,7 @@ func (x *JournalRecord) String() string {
 func (*JournalRecord) ProtoMessage() {}
 
 func (x *JournalRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[69]
+	mi := &file_fsmpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6926,7 +7021,7 @@ func (x *JournalRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalRecord.ProtoReflect.Descriptor instead.
 func (*JournalRecord) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{69}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *JournalRecord) GetKind() uint32 {
@@ -7074,7 +7169,7 @@ type JournalCut struct {
 
 func (x *JournalCut) Reset() {
 	*x = JournalCut{}
-	mi := &file_fsmpb_command_proto_msgTypes[70]
+	mi := &file_fsmpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7086,7 +7181,7 @@ func (x *JournalCut) String() string {
 func (*JournalCut) ProtoMessage() {}
 
 func (x *JournalCut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[70]
+	mi := &file_fsmpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7099,7 +7194,7 @@ func (x *JournalCut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalCut.ProtoReflect.Descriptor instead.
 func (*JournalCut) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{70}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *JournalCut) GetStep() string {
@@ -7133,7 +7228,7 @@ type JournalCase struct {
 
 func (x *JournalCase) Reset() {
 	*x = JournalCase{}
-	mi := &file_fsmpb_command_proto_msgTypes[71]
+	mi := &file_fsmpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7145,7 +7240,7 @@ func (x *JournalCase) String() string {
 func (*JournalCase) ProtoMessage() {}
 
 func (x *JournalCase) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[71]
+	mi := &file_fsmpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7158,7 +7253,7 @@ func (x *JournalCase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalCase.ProtoReflect.Descriptor instead.
 func (*JournalCase) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{71}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *JournalCase) GetEntry() uint64 {
@@ -7186,7 +7281,7 @@ type LogTask struct {
 
 func (x *LogTask) Reset() {
 	*x = LogTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[72]
+	mi := &file_fsmpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7198,7 +7293,7 @@ func (x *LogTask) String() string {
 func (*LogTask) ProtoMessage() {}
 
 func (x *LogTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[72]
+	mi := &file_fsmpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7211,7 +7306,7 @@ func (x *LogTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogTask.ProtoReflect.Descriptor instead.
 func (*LogTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{72}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *LogTask) GetSession() uint64 {
@@ -7240,7 +7335,7 @@ type TaskLines struct {
 
 func (x *TaskLines) Reset() {
 	*x = TaskLines{}
-	mi := &file_fsmpb_command_proto_msgTypes[73]
+	mi := &file_fsmpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7252,7 +7347,7 @@ func (x *TaskLines) String() string {
 func (*TaskLines) ProtoMessage() {}
 
 func (x *TaskLines) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[73]
+	mi := &file_fsmpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7265,7 +7360,7 @@ func (x *TaskLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLines.ProtoReflect.Descriptor instead.
 func (*TaskLines) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{73}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *TaskLines) GetFence() *Fence {
@@ -7307,7 +7402,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_fsmpb_command_proto_msgTypes[74]
+	mi := &file_fsmpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7319,7 +7414,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[74]
+	mi := &file_fsmpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7332,7 +7427,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{74}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *LogLine) GetTimeMs() int64 {
@@ -7373,7 +7468,7 @@ type ReceiveWebhook struct {
 
 func (x *ReceiveWebhook) Reset() {
 	*x = ReceiveWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[75]
+	mi := &file_fsmpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7385,7 +7480,7 @@ func (x *ReceiveWebhook) String() string {
 func (*ReceiveWebhook) ProtoMessage() {}
 
 func (x *ReceiveWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[75]
+	mi := &file_fsmpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7398,7 +7493,7 @@ func (x *ReceiveWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveWebhook.ProtoReflect.Descriptor instead.
 func (*ReceiveWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{75}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ReceiveWebhook) GetNamespace() string {
@@ -7461,7 +7556,7 @@ type PauseQueue struct {
 
 func (x *PauseQueue) Reset() {
 	*x = PauseQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[76]
+	mi := &file_fsmpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7473,7 +7568,7 @@ func (x *PauseQueue) String() string {
 func (*PauseQueue) ProtoMessage() {}
 
 func (x *PauseQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[76]
+	mi := &file_fsmpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7486,7 +7581,7 @@ func (x *PauseQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueue.ProtoReflect.Descriptor instead.
 func (*PauseQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{76}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *PauseQueue) GetNamespace() string {
@@ -7513,7 +7608,7 @@ type ResumeQueue struct {
 
 func (x *ResumeQueue) Reset() {
 	*x = ResumeQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[77]
+	mi := &file_fsmpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7525,7 +7620,7 @@ func (x *ResumeQueue) String() string {
 func (*ResumeQueue) ProtoMessage() {}
 
 func (x *ResumeQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[77]
+	mi := &file_fsmpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7538,7 +7633,7 @@ func (x *ResumeQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueue.ProtoReflect.Descriptor instead.
 func (*ResumeQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{77}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ResumeQueue) GetNamespace() string {
@@ -7566,7 +7661,7 @@ type DrainQueue struct {
 
 func (x *DrainQueue) Reset() {
 	*x = DrainQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[78]
+	mi := &file_fsmpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7578,7 +7673,7 @@ func (x *DrainQueue) String() string {
 func (*DrainQueue) ProtoMessage() {}
 
 func (x *DrainQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[78]
+	mi := &file_fsmpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7591,7 +7686,7 @@ func (x *DrainQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainQueue.ProtoReflect.Descriptor instead.
 func (*DrainQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{78}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DrainQueue) GetNamespace() string {
@@ -7618,7 +7713,7 @@ type UndrainQueue struct {
 
 func (x *UndrainQueue) Reset() {
 	*x = UndrainQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[79]
+	mi := &file_fsmpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7630,7 +7725,7 @@ func (x *UndrainQueue) String() string {
 func (*UndrainQueue) ProtoMessage() {}
 
 func (x *UndrainQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[79]
+	mi := &file_fsmpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7643,7 +7738,7 @@ func (x *UndrainQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainQueue.ProtoReflect.Descriptor instead.
 func (*UndrainQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{79}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *UndrainQueue) GetNamespace() string {
@@ -7671,7 +7766,7 @@ type PurgeQueue struct {
 
 func (x *PurgeQueue) Reset() {
 	*x = PurgeQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[80]
+	mi := &file_fsmpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7683,7 +7778,7 @@ func (x *PurgeQueue) String() string {
 func (*PurgeQueue) ProtoMessage() {}
 
 func (x *PurgeQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[80]
+	mi := &file_fsmpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7696,7 +7791,7 @@ func (x *PurgeQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueue.ProtoReflect.Descriptor instead.
 func (*PurgeQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{80}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *PurgeQueue) GetNamespace() string {
@@ -7724,7 +7819,7 @@ type DeleteQueue struct {
 
 func (x *DeleteQueue) Reset() {
 	*x = DeleteQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[81]
+	mi := &file_fsmpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7736,7 +7831,7 @@ func (x *DeleteQueue) String() string {
 func (*DeleteQueue) ProtoMessage() {}
 
 func (x *DeleteQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[81]
+	mi := &file_fsmpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7749,7 +7844,7 @@ func (x *DeleteQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueue.ProtoReflect.Descriptor instead.
 func (*DeleteQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{81}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DeleteQueue) GetNamespace() string {
@@ -7777,7 +7872,7 @@ type DeleteWorkflow struct {
 
 func (x *DeleteWorkflow) Reset() {
 	*x = DeleteWorkflow{}
-	mi := &file_fsmpb_command_proto_msgTypes[82]
+	mi := &file_fsmpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7789,7 +7884,7 @@ func (x *DeleteWorkflow) String() string {
 func (*DeleteWorkflow) ProtoMessage() {}
 
 func (x *DeleteWorkflow) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[82]
+	mi := &file_fsmpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7802,7 +7897,7 @@ func (x *DeleteWorkflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteWorkflow.ProtoReflect.Descriptor instead.
 func (*DeleteWorkflow) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{82}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *DeleteWorkflow) GetNamespace() string {
@@ -7829,7 +7924,7 @@ type SetBudget struct {
 
 func (x *SetBudget) Reset() {
 	*x = SetBudget{}
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7841,7 +7936,7 @@ func (x *SetBudget) String() string {
 func (*SetBudget) ProtoMessage() {}
 
 func (x *SetBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7854,7 +7949,7 @@ func (x *SetBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudget.ProtoReflect.Descriptor instead.
 func (*SetBudget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SetBudget) GetBudget() *Budget {
@@ -7875,7 +7970,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7887,7 +7982,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7900,7 +7995,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Budget) GetJobs() uint64 {
@@ -7930,7 +8025,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_fsmpb_command_proto_msgTypes[85]
+	mi := &file_fsmpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7942,7 +8037,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[85]
+	mi := &file_fsmpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7955,7 +8050,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Retention) GetAgeMs() int64 {
@@ -8005,7 +8100,7 @@ type SendSignal struct {
 
 func (x *SendSignal) Reset() {
 	*x = SendSignal{}
-	mi := &file_fsmpb_command_proto_msgTypes[86]
+	mi := &file_fsmpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8017,7 +8112,7 @@ func (x *SendSignal) String() string {
 func (*SendSignal) ProtoMessage() {}
 
 func (x *SendSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[86]
+	mi := &file_fsmpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8030,7 +8125,7 @@ func (x *SendSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendSignal.ProtoReflect.Descriptor instead.
 func (*SendSignal) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{86}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *SendSignal) GetNamespace() string {
@@ -8151,7 +8246,7 @@ type CreateLink struct {
 
 func (x *CreateLink) Reset() {
 	*x = CreateLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[87]
+	mi := &file_fsmpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8163,7 +8258,7 @@ func (x *CreateLink) String() string {
 func (*CreateLink) ProtoMessage() {}
 
 func (x *CreateLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[87]
+	mi := &file_fsmpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8176,7 +8271,7 @@ func (x *CreateLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateLink.ProtoReflect.Descriptor instead.
 func (*CreateLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{87}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *CreateLink) GetNamespace() string {
@@ -8261,7 +8356,7 @@ type QuestionRef struct {
 
 func (x *QuestionRef) Reset() {
 	*x = QuestionRef{}
-	mi := &file_fsmpb_command_proto_msgTypes[88]
+	mi := &file_fsmpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8273,7 +8368,7 @@ func (x *QuestionRef) String() string {
 func (*QuestionRef) ProtoMessage() {}
 
 func (x *QuestionRef) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[88]
+	mi := &file_fsmpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8286,7 +8381,7 @@ func (x *QuestionRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuestionRef.ProtoReflect.Descriptor instead.
 func (*QuestionRef) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{88}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *QuestionRef) GetStep() uint32 {
@@ -8321,7 +8416,7 @@ type Choice struct {
 
 func (x *Choice) Reset() {
 	*x = Choice{}
-	mi := &file_fsmpb_command_proto_msgTypes[89]
+	mi := &file_fsmpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8333,7 +8428,7 @@ func (x *Choice) String() string {
 func (*Choice) ProtoMessage() {}
 
 func (x *Choice) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[89]
+	mi := &file_fsmpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8346,7 +8441,7 @@ func (x *Choice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choice.ProtoReflect.Descriptor instead.
 func (*Choice) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{89}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Choice) GetLabel() string {
@@ -8375,7 +8470,7 @@ type UseLink struct {
 
 func (x *UseLink) Reset() {
 	*x = UseLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[90]
+	mi := &file_fsmpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8387,7 +8482,7 @@ func (x *UseLink) String() string {
 func (*UseLink) ProtoMessage() {}
 
 func (x *UseLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[90]
+	mi := &file_fsmpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8400,7 +8495,7 @@ func (x *UseLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseLink.ProtoReflect.Descriptor instead.
 func (*UseLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{90}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *UseLink) GetJob() []byte {
@@ -8440,7 +8535,7 @@ type SetToken struct {
 
 func (x *SetToken) Reset() {
 	*x = SetToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[91]
+	mi := &file_fsmpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8452,7 +8547,7 @@ func (x *SetToken) String() string {
 func (*SetToken) ProtoMessage() {}
 
 func (x *SetToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[91]
+	mi := &file_fsmpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8465,7 +8560,7 @@ func (x *SetToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetToken.ProtoReflect.Descriptor instead.
 func (*SetToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{91}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *SetToken) GetName() string {
@@ -8527,7 +8622,7 @@ type DeleteToken struct {
 
 func (x *DeleteToken) Reset() {
 	*x = DeleteToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[92]
+	mi := &file_fsmpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8539,7 +8634,7 @@ func (x *DeleteToken) String() string {
 func (*DeleteToken) ProtoMessage() {}
 
 func (x *DeleteToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[92]
+	mi := &file_fsmpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8552,7 +8647,7 @@ func (x *DeleteToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteToken.ProtoReflect.Descriptor instead.
 func (*DeleteToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{92}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *DeleteToken) GetName() string {
@@ -8573,7 +8668,7 @@ type SetNodeRemoved struct {
 
 func (x *SetNodeRemoved) Reset() {
 	*x = SetNodeRemoved{}
-	mi := &file_fsmpb_command_proto_msgTypes[93]
+	mi := &file_fsmpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8585,7 +8680,7 @@ func (x *SetNodeRemoved) String() string {
 func (*SetNodeRemoved) ProtoMessage() {}
 
 func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[93]
+	mi := &file_fsmpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8598,7 +8693,7 @@ func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeRemoved.ProtoReflect.Descriptor instead.
 func (*SetNodeRemoved) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{93}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SetNodeRemoved) GetNode() string {
@@ -8623,7 +8718,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05Entry\x12\x15\n" +
 	"\x06now_ms\x18\x01 \x01(\x03R\x05nowMs\x123\n" +
 	"\bcommands\x18\x02 \x03(\v2\x17.fanfold.fsm.v1.CommandR\bcommands\x12\x17\n" +
-	"\awall_ms\x18\x03 \x01(\x03R\x06wallMs\"\x90&\n" +
+	"\awall_ms\x18\x03 \x01(\x03R\x06wallMs\"\xd5&\n" +
 	"\aCommand\x12:\n" +
 	"\n" +
 	"submit_job\x18\x01 \x01(\v2\x19.fanfold.fsm.v1.SubmitJobH\x00R\tsubmitJob\x12:\n" +
@@ -8710,7 +8805,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\tpause_job\x18P \x01(\v2\x18.fanfold.fsm.v1.PauseJobH\x00R\bpauseJob\x124\n" +
 	"\bbind_job\x18Q \x01(\v2\x17.fanfold.fsm.v1.BindJobH\x00R\abindJob\x124\n" +
 	"\btell_job\x18R \x01(\v2\x17.fanfold.fsm.v1.TellJobH\x00R\atellJob\x12@\n" +
-	"\fchange_input\x18S \x01(\v2\x1b.fanfold.fsm.v1.ChangeInputH\x00R\vchangeInput\x121\n" +
+	"\fchange_input\x18S \x01(\v2\x1b.fanfold.fsm.v1.ChangeInputH\x00R\vchangeInput\x12C\n" +
+	"\rmark_finished\x18T \x01(\v2\x1c.fanfold.fsm.v1.MarkFinishedH\x00R\fmarkFinished\x121\n" +
 	"\aset_map\x18Z \x01(\v2\x16.fanfold.fsm.v1.SetMapH\x00R\x06setMap\x12F\n" +
 	"\x0ecomplete_items\x18[ \x01(\v2\x1d.fanfold.fsm.v1.CompleteItemsH\x00R\rcompleteItems\x12$\n" +
 	"\x02by\x18< \x01(\v2\x14.fanfold.fsm.v1.DeedR\x02byB\x06\n" +
@@ -9045,11 +9141,18 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"lease_lost\x18\x04 \x01(\bR\tleaseLost\x12'\n" +
 	"\x0fafter_reconnect\x18\x05 \x01(\bR\x0eafterReconnect\x12\x1c\n" +
 	"\tunstarted\x18\x06 \x01(\bR\tunstarted\x12/\n" +
-	"\x05begun\x18\a \x01(\v2\x19.fanfold.fsm.v1.BegunStepR\x05begun\"\x81\x01\n" +
+	"\x05begun\x18\a \x01(\v2\x19.fanfold.fsm.v1.BegunStepR\x05begun\"\xa0\x01\n" +
 	"\vTimeOutTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
-	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\"\x9a\x02\n" +
+	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\x12\x1d\n" +
+	"\n" +
+	"stalled_ms\x18\x04 \x01(\x03R\tstalledMs\"\x9e\x01\n" +
+	"\fMarkFinished\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
+	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
+	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\x12\x1a\n" +
+	"\bsequence\x18\x04 \x01(\x04R\bsequence\"\x9a\x02\n" +
 	"\fStartRedrive\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x122\n" +
@@ -9375,7 +9478,7 @@ func file_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 99)
+var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
 var file_fsmpb_command_proto_goTypes = []any{
 	(Missed)(0),               // 0: fanfold.fsm.v1.Missed
 	(Overlap)(0),              // 1: fanfold.fsm.v1.Overlap
@@ -9432,67 +9535,68 @@ var file_fsmpb_command_proto_goTypes = []any{
 	(*Error)(nil),             // 52: fanfold.fsm.v1.Error
 	(*ReleaseTask)(nil),       // 53: fanfold.fsm.v1.ReleaseTask
 	(*TimeOutTask)(nil),       // 54: fanfold.fsm.v1.TimeOutTask
-	(*StartRedrive)(nil),      // 55: fanfold.fsm.v1.StartRedrive
-	(*Bulk)(nil),              // 56: fanfold.fsm.v1.Bulk
-	(*AdvanceBulk)(nil),       // 57: fanfold.fsm.v1.AdvanceBulk
-	(*BulkJob)(nil),           // 58: fanfold.fsm.v1.BulkJob
-	(*DeadFilter)(nil),        // 59: fanfold.fsm.v1.DeadFilter
-	(*StopRedrive)(nil),       // 60: fanfold.fsm.v1.StopRedrive
-	(*DiscardJob)(nil),        // 61: fanfold.fsm.v1.DiscardJob
-	(*PutChunk)(nil),          // 62: fanfold.fsm.v1.PutChunk
-	(*HashState)(nil),         // 63: fanfold.fsm.v1.HashState
-	(*InitCluster)(nil),       // 64: fanfold.fsm.v1.InitCluster
-	(*FinishUpgrade)(nil),     // 65: fanfold.fsm.v1.FinishUpgrade
-	(*ResumeCluster)(nil),     // 66: fanfold.fsm.v1.ResumeCluster
-	(*SetDiskPause)(nil),      // 67: fanfold.fsm.v1.SetDiskPause
-	(*SetQueue)(nil),          // 68: fanfold.fsm.v1.SetQueue
-	(*Limit)(nil),             // 69: fanfold.fsm.v1.Limit
-	(*SetLimit)(nil),          // 70: fanfold.fsm.v1.SetLimit
-	(*DeleteLimit)(nil),       // 71: fanfold.fsm.v1.DeleteLimit
-	(*SaveTask)(nil),          // 72: fanfold.fsm.v1.SaveTask
-	(*WriteJournal)(nil),      // 73: fanfold.fsm.v1.WriteJournal
-	(*JournalRecord)(nil),     // 74: fanfold.fsm.v1.JournalRecord
-	(*JournalCut)(nil),        // 75: fanfold.fsm.v1.JournalCut
-	(*JournalCase)(nil),       // 76: fanfold.fsm.v1.JournalCase
-	(*LogTask)(nil),           // 77: fanfold.fsm.v1.LogTask
-	(*TaskLines)(nil),         // 78: fanfold.fsm.v1.TaskLines
-	(*LogLine)(nil),           // 79: fanfold.fsm.v1.LogLine
-	(*ReceiveWebhook)(nil),    // 80: fanfold.fsm.v1.ReceiveWebhook
-	(*PauseQueue)(nil),        // 81: fanfold.fsm.v1.PauseQueue
-	(*ResumeQueue)(nil),       // 82: fanfold.fsm.v1.ResumeQueue
-	(*DrainQueue)(nil),        // 83: fanfold.fsm.v1.DrainQueue
-	(*UndrainQueue)(nil),      // 84: fanfold.fsm.v1.UndrainQueue
-	(*PurgeQueue)(nil),        // 85: fanfold.fsm.v1.PurgeQueue
-	(*DeleteQueue)(nil),       // 86: fanfold.fsm.v1.DeleteQueue
-	(*DeleteWorkflow)(nil),    // 87: fanfold.fsm.v1.DeleteWorkflow
-	(*SetBudget)(nil),         // 88: fanfold.fsm.v1.SetBudget
-	(*Budget)(nil),            // 89: fanfold.fsm.v1.Budget
-	(*Retention)(nil),         // 90: fanfold.fsm.v1.Retention
-	(*SendSignal)(nil),        // 91: fanfold.fsm.v1.SendSignal
-	(*CreateLink)(nil),        // 92: fanfold.fsm.v1.CreateLink
-	(*QuestionRef)(nil),       // 93: fanfold.fsm.v1.QuestionRef
-	(*Choice)(nil),            // 94: fanfold.fsm.v1.Choice
-	(*UseLink)(nil),           // 95: fanfold.fsm.v1.UseLink
-	(*SetToken)(nil),          // 96: fanfold.fsm.v1.SetToken
-	(*DeleteToken)(nil),       // 97: fanfold.fsm.v1.DeleteToken
-	(*SetNodeRemoved)(nil),    // 98: fanfold.fsm.v1.SetNodeRemoved
-	nil,                       // 99: fanfold.fsm.v1.JobOptions.HeadersEntry
-	nil,                       // 100: fanfold.fsm.v1.JobOptions.AttributesEntry
-	nil,                       // 101: fanfold.fsm.v1.TellJob.AttributesEntry
-	nil,                       // 102: fanfold.fsm.v1.OpenSession.LabelsEntry
-	nil,                       // 103: fanfold.fsm.v1.SetQueue.WeightsEntry
-	(*CreateBatch)(nil),       // 104: fanfold.fsm.v1.CreateBatch
-	(*CloseBatch)(nil),        // 105: fanfold.fsm.v1.CloseBatch
-	(*ReopenBatch)(nil),       // 106: fanfold.fsm.v1.ReopenBatch
-	(*CancelBatch)(nil),       // 107: fanfold.fsm.v1.CancelBatch
-	(*PurgeBatch)(nil),        // 108: fanfold.fsm.v1.PurgeBatch
-	(*SetWebhook)(nil),        // 109: fanfold.fsm.v1.SetWebhook
-	(*ChangeWebhook)(nil),     // 110: fanfold.fsm.v1.ChangeWebhook
-	(*ReportDelivery)(nil),    // 111: fanfold.fsm.v1.ReportDelivery
-	(*ReplayDelivery)(nil),    // 112: fanfold.fsm.v1.ReplayDelivery
-	(*AnnounceWorkflows)(nil), // 113: fanfold.fsm.v1.AnnounceWorkflows
-	(*Unique)(nil),            // 114: fanfold.fsm.v1.Unique
-	(*StreamBatch)(nil),       // 115: fanfold.fsm.v1.StreamBatch
+	(*MarkFinished)(nil),      // 55: fanfold.fsm.v1.MarkFinished
+	(*StartRedrive)(nil),      // 56: fanfold.fsm.v1.StartRedrive
+	(*Bulk)(nil),              // 57: fanfold.fsm.v1.Bulk
+	(*AdvanceBulk)(nil),       // 58: fanfold.fsm.v1.AdvanceBulk
+	(*BulkJob)(nil),           // 59: fanfold.fsm.v1.BulkJob
+	(*DeadFilter)(nil),        // 60: fanfold.fsm.v1.DeadFilter
+	(*StopRedrive)(nil),       // 61: fanfold.fsm.v1.StopRedrive
+	(*DiscardJob)(nil),        // 62: fanfold.fsm.v1.DiscardJob
+	(*PutChunk)(nil),          // 63: fanfold.fsm.v1.PutChunk
+	(*HashState)(nil),         // 64: fanfold.fsm.v1.HashState
+	(*InitCluster)(nil),       // 65: fanfold.fsm.v1.InitCluster
+	(*FinishUpgrade)(nil),     // 66: fanfold.fsm.v1.FinishUpgrade
+	(*ResumeCluster)(nil),     // 67: fanfold.fsm.v1.ResumeCluster
+	(*SetDiskPause)(nil),      // 68: fanfold.fsm.v1.SetDiskPause
+	(*SetQueue)(nil),          // 69: fanfold.fsm.v1.SetQueue
+	(*Limit)(nil),             // 70: fanfold.fsm.v1.Limit
+	(*SetLimit)(nil),          // 71: fanfold.fsm.v1.SetLimit
+	(*DeleteLimit)(nil),       // 72: fanfold.fsm.v1.DeleteLimit
+	(*SaveTask)(nil),          // 73: fanfold.fsm.v1.SaveTask
+	(*WriteJournal)(nil),      // 74: fanfold.fsm.v1.WriteJournal
+	(*JournalRecord)(nil),     // 75: fanfold.fsm.v1.JournalRecord
+	(*JournalCut)(nil),        // 76: fanfold.fsm.v1.JournalCut
+	(*JournalCase)(nil),       // 77: fanfold.fsm.v1.JournalCase
+	(*LogTask)(nil),           // 78: fanfold.fsm.v1.LogTask
+	(*TaskLines)(nil),         // 79: fanfold.fsm.v1.TaskLines
+	(*LogLine)(nil),           // 80: fanfold.fsm.v1.LogLine
+	(*ReceiveWebhook)(nil),    // 81: fanfold.fsm.v1.ReceiveWebhook
+	(*PauseQueue)(nil),        // 82: fanfold.fsm.v1.PauseQueue
+	(*ResumeQueue)(nil),       // 83: fanfold.fsm.v1.ResumeQueue
+	(*DrainQueue)(nil),        // 84: fanfold.fsm.v1.DrainQueue
+	(*UndrainQueue)(nil),      // 85: fanfold.fsm.v1.UndrainQueue
+	(*PurgeQueue)(nil),        // 86: fanfold.fsm.v1.PurgeQueue
+	(*DeleteQueue)(nil),       // 87: fanfold.fsm.v1.DeleteQueue
+	(*DeleteWorkflow)(nil),    // 88: fanfold.fsm.v1.DeleteWorkflow
+	(*SetBudget)(nil),         // 89: fanfold.fsm.v1.SetBudget
+	(*Budget)(nil),            // 90: fanfold.fsm.v1.Budget
+	(*Retention)(nil),         // 91: fanfold.fsm.v1.Retention
+	(*SendSignal)(nil),        // 92: fanfold.fsm.v1.SendSignal
+	(*CreateLink)(nil),        // 93: fanfold.fsm.v1.CreateLink
+	(*QuestionRef)(nil),       // 94: fanfold.fsm.v1.QuestionRef
+	(*Choice)(nil),            // 95: fanfold.fsm.v1.Choice
+	(*UseLink)(nil),           // 96: fanfold.fsm.v1.UseLink
+	(*SetToken)(nil),          // 97: fanfold.fsm.v1.SetToken
+	(*DeleteToken)(nil),       // 98: fanfold.fsm.v1.DeleteToken
+	(*SetNodeRemoved)(nil),    // 99: fanfold.fsm.v1.SetNodeRemoved
+	nil,                       // 100: fanfold.fsm.v1.JobOptions.HeadersEntry
+	nil,                       // 101: fanfold.fsm.v1.JobOptions.AttributesEntry
+	nil,                       // 102: fanfold.fsm.v1.TellJob.AttributesEntry
+	nil,                       // 103: fanfold.fsm.v1.OpenSession.LabelsEntry
+	nil,                       // 104: fanfold.fsm.v1.SetQueue.WeightsEntry
+	(*CreateBatch)(nil),       // 105: fanfold.fsm.v1.CreateBatch
+	(*CloseBatch)(nil),        // 106: fanfold.fsm.v1.CloseBatch
+	(*ReopenBatch)(nil),       // 107: fanfold.fsm.v1.ReopenBatch
+	(*CancelBatch)(nil),       // 108: fanfold.fsm.v1.CancelBatch
+	(*PurgeBatch)(nil),        // 109: fanfold.fsm.v1.PurgeBatch
+	(*SetWebhook)(nil),        // 110: fanfold.fsm.v1.SetWebhook
+	(*ChangeWebhook)(nil),     // 111: fanfold.fsm.v1.ChangeWebhook
+	(*ReportDelivery)(nil),    // 112: fanfold.fsm.v1.ReportDelivery
+	(*ReplayDelivery)(nil),    // 113: fanfold.fsm.v1.ReplayDelivery
+	(*AnnounceWorkflows)(nil), // 114: fanfold.fsm.v1.AnnounceWorkflows
+	(*Unique)(nil),            // 115: fanfold.fsm.v1.Unique
+	(*StreamBatch)(nil),       // 116: fanfold.fsm.v1.StreamBatch
 }
 var file_fsmpb_command_proto_depIdxs = []int32{
 	6,   // 0: fanfold.fsm.v1.Entry.commands:type_name -> fanfold.fsm.v1.Command
@@ -9505,156 +9609,159 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	48,  // 7: fanfold.fsm.v1.Command.complete_task:type_name -> fanfold.fsm.v1.CompleteTask
 	51,  // 8: fanfold.fsm.v1.Command.fail_task:type_name -> fanfold.fsm.v1.FailTask
 	53,  // 9: fanfold.fsm.v1.Command.release_task:type_name -> fanfold.fsm.v1.ReleaseTask
-	62,  // 10: fanfold.fsm.v1.Command.put_chunk:type_name -> fanfold.fsm.v1.PutChunk
-	63,  // 11: fanfold.fsm.v1.Command.hash_state:type_name -> fanfold.fsm.v1.HashState
+	63,  // 10: fanfold.fsm.v1.Command.put_chunk:type_name -> fanfold.fsm.v1.PutChunk
+	64,  // 11: fanfold.fsm.v1.Command.hash_state:type_name -> fanfold.fsm.v1.HashState
 	41,  // 12: fanfold.fsm.v1.Command.drain_session:type_name -> fanfold.fsm.v1.DrainSession
-	64,  // 13: fanfold.fsm.v1.Command.init_cluster:type_name -> fanfold.fsm.v1.InitCluster
+	65,  // 13: fanfold.fsm.v1.Command.init_cluster:type_name -> fanfold.fsm.v1.InitCluster
 	42,  // 14: fanfold.fsm.v1.Command.set_prefetch:type_name -> fanfold.fsm.v1.SetPrefetch
 	44,  // 15: fanfold.fsm.v1.Command.set_connected:type_name -> fanfold.fsm.v1.SetConnected
-	65,  // 16: fanfold.fsm.v1.Command.finish_upgrade:type_name -> fanfold.fsm.v1.FinishUpgrade
+	66,  // 16: fanfold.fsm.v1.Command.finish_upgrade:type_name -> fanfold.fsm.v1.FinishUpgrade
 	28,  // 17: fanfold.fsm.v1.Command.start_job:type_name -> fanfold.fsm.v1.StartJob
 	18,  // 18: fanfold.fsm.v1.Command.set_zones:type_name -> fanfold.fsm.v1.SetZones
 	36,  // 19: fanfold.fsm.v1.Command.announce:type_name -> fanfold.fsm.v1.Announce
-	68,  // 20: fanfold.fsm.v1.Command.set_queue:type_name -> fanfold.fsm.v1.SetQueue
-	70,  // 21: fanfold.fsm.v1.Command.set_limit:type_name -> fanfold.fsm.v1.SetLimit
-	71,  // 22: fanfold.fsm.v1.Command.delete_limit:type_name -> fanfold.fsm.v1.DeleteLimit
-	86,  // 23: fanfold.fsm.v1.Command.delete_queue:type_name -> fanfold.fsm.v1.DeleteQueue
-	88,  // 24: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
-	81,  // 25: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
-	82,  // 26: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
-	83,  // 27: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
-	84,  // 28: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
-	85,  // 29: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
+	69,  // 20: fanfold.fsm.v1.Command.set_queue:type_name -> fanfold.fsm.v1.SetQueue
+	71,  // 21: fanfold.fsm.v1.Command.set_limit:type_name -> fanfold.fsm.v1.SetLimit
+	72,  // 22: fanfold.fsm.v1.Command.delete_limit:type_name -> fanfold.fsm.v1.DeleteLimit
+	87,  // 23: fanfold.fsm.v1.Command.delete_queue:type_name -> fanfold.fsm.v1.DeleteQueue
+	89,  // 24: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
+	82,  // 25: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
+	83,  // 26: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
+	84,  // 27: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
+	85,  // 28: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
+	86,  // 29: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
 	17,  // 30: fanfold.fsm.v1.Command.set_schedule:type_name -> fanfold.fsm.v1.SetSchedule
 	20,  // 31: fanfold.fsm.v1.Command.delete_schedule:type_name -> fanfold.fsm.v1.DeleteSchedule
 	21,  // 32: fanfold.fsm.v1.Command.pause_schedule:type_name -> fanfold.fsm.v1.PauseSchedule
 	22,  // 33: fanfold.fsm.v1.Command.trigger_schedule:type_name -> fanfold.fsm.v1.TriggerSchedule
 	23,  // 34: fanfold.fsm.v1.Command.backfill_schedule:type_name -> fanfold.fsm.v1.BackfillSchedule
-	55,  // 35: fanfold.fsm.v1.Command.start_redrive:type_name -> fanfold.fsm.v1.StartRedrive
-	60,  // 36: fanfold.fsm.v1.Command.stop_redrive:type_name -> fanfold.fsm.v1.StopRedrive
-	61,  // 37: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
+	56,  // 35: fanfold.fsm.v1.Command.start_redrive:type_name -> fanfold.fsm.v1.StartRedrive
+	61,  // 36: fanfold.fsm.v1.Command.stop_redrive:type_name -> fanfold.fsm.v1.StopRedrive
+	62,  // 37: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
 	54,  // 38: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
-	57,  // 39: fanfold.fsm.v1.Command.advance_bulk:type_name -> fanfold.fsm.v1.AdvanceBulk
-	104, // 40: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
-	105, // 41: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
-	106, // 42: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
-	107, // 43: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
-	108, // 44: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
-	109, // 45: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
-	110, // 46: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
-	80,  // 47: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
-	111, // 48: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
-	112, // 49: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
-	72,  // 50: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
-	77,  // 51: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
-	73,  // 52: fanfold.fsm.v1.Command.write_journal:type_name -> fanfold.fsm.v1.WriteJournal
+	58,  // 39: fanfold.fsm.v1.Command.advance_bulk:type_name -> fanfold.fsm.v1.AdvanceBulk
+	105, // 40: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
+	106, // 41: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
+	107, // 42: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
+	108, // 43: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
+	109, // 44: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
+	110, // 45: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
+	111, // 46: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
+	81,  // 47: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
+	112, // 48: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
+	113, // 49: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
+	73,  // 50: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
+	78,  // 51: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
+	74,  // 52: fanfold.fsm.v1.Command.write_journal:type_name -> fanfold.fsm.v1.WriteJournal
 	32,  // 53: fanfold.fsm.v1.Command.append_stream:type_name -> fanfold.fsm.v1.AppendStream
-	96,  // 54: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
-	97,  // 55: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
+	97,  // 54: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
+	98,  // 55: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
 	12,  // 56: fanfold.fsm.v1.Command.note:type_name -> fanfold.fsm.v1.Note
-	98,  // 57: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
+	99,  // 57: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
 	45,  // 58: fanfold.fsm.v1.Command.detach_sessions:type_name -> fanfold.fsm.v1.DetachSessions
-	113, // 59: fanfold.fsm.v1.Command.announce_workflows:type_name -> fanfold.fsm.v1.AnnounceWorkflows
-	67,  // 60: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
+	114, // 59: fanfold.fsm.v1.Command.announce_workflows:type_name -> fanfold.fsm.v1.AnnounceWorkflows
+	68,  // 60: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
 	8,   // 61: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
 	10,  // 62: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
 	11,  // 63: fanfold.fsm.v1.Command.purge_replies:type_name -> fanfold.fsm.v1.PurgeReplies
-	87,  // 64: fanfold.fsm.v1.Command.delete_workflow:type_name -> fanfold.fsm.v1.DeleteWorkflow
-	66,  // 65: fanfold.fsm.v1.Command.resume_cluster:type_name -> fanfold.fsm.v1.ResumeCluster
-	91,  // 66: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
-	92,  // 67: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
-	95,  // 68: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
+	88,  // 64: fanfold.fsm.v1.Command.delete_workflow:type_name -> fanfold.fsm.v1.DeleteWorkflow
+	67,  // 65: fanfold.fsm.v1.Command.resume_cluster:type_name -> fanfold.fsm.v1.ResumeCluster
+	92,  // 66: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
+	93,  // 67: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
+	96,  // 68: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
 	29,  // 69: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
 	30,  // 70: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
 	31,  // 71: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
 	33,  // 72: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
-	34,  // 73: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
-	50,  // 74: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
-	7,   // 75: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
-	9,   // 76: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
-	14,  // 77: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
-	13,  // 78: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
-	114, // 79: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
-	99,  // 80: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
-	100, // 81: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
-	75,  // 82: fanfold.fsm.v1.JobOptions.fork_from:type_name -> fanfold.fsm.v1.JournalCut
-	13,  // 83: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
-	0,   // 84: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
-	1,   // 85: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
-	19,  // 86: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
-	75,  // 87: fanfold.fsm.v1.RetryJob.from:type_name -> fanfold.fsm.v1.JournalCut
-	26,  // 88: fanfold.fsm.v1.RetryJob.answers:type_name -> fanfold.fsm.v1.Answers
-	46,  // 89: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 90: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
-	101, // 91: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
-	46,  // 92: fanfold.fsm.v1.AppendStream.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 93: fanfold.fsm.v1.AppendStream.task:type_name -> fanfold.fsm.v1.TaskRef
-	115, // 94: fanfold.fsm.v1.AppendStream.batches:type_name -> fanfold.fsm.v1.StreamBatch
-	13,  // 95: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
-	26,  // 96: fanfold.fsm.v1.ChangeInput.answers:type_name -> fanfold.fsm.v1.Answers
-	38,  // 97: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
-	39,  // 98: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
-	102, // 99: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
-	36,  // 100: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
-	37,  // 101: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
-	7,   // 102: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
-	46,  // 103: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 104: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	13,  // 105: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
-	49,  // 106: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
-	52,  // 107: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
-	46,  // 108: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 109: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
-	46,  // 110: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 111: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	52,  // 112: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
-	74,  // 113: fanfold.fsm.v1.FailTask.step:type_name -> fanfold.fsm.v1.JournalRecord
-	43,  // 114: fanfold.fsm.v1.FailTask.begun:type_name -> fanfold.fsm.v1.BegunStep
-	46,  // 115: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 116: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	43,  // 117: fanfold.fsm.v1.ReleaseTask.begun:type_name -> fanfold.fsm.v1.BegunStep
-	46,  // 118: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 119: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	59,  // 120: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
-	56,  // 121: fanfold.fsm.v1.StartRedrive.bulk:type_name -> fanfold.fsm.v1.Bulk
-	4,   // 122: fanfold.fsm.v1.Bulk.action:type_name -> fanfold.fsm.v1.Bulk.Action
-	26,  // 123: fanfold.fsm.v1.Bulk.answers:type_name -> fanfold.fsm.v1.Answers
-	58,  // 124: fanfold.fsm.v1.AdvanceBulk.jobs:type_name -> fanfold.fsm.v1.BulkJob
-	75,  // 125: fanfold.fsm.v1.BulkJob.from:type_name -> fanfold.fsm.v1.JournalCut
-	103, // 126: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
-	90,  // 127: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
-	90,  // 128: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
-	90,  // 129: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
-	89,  // 130: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
-	2,   // 131: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
-	3,   // 132: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
-	69,  // 133: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	69,  // 134: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	46,  // 135: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 136: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	46,  // 137: fanfold.fsm.v1.WriteJournal.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 138: fanfold.fsm.v1.WriteJournal.task:type_name -> fanfold.fsm.v1.TaskRef
-	74,  // 139: fanfold.fsm.v1.WriteJournal.records:type_name -> fanfold.fsm.v1.JournalRecord
-	49,  // 140: fanfold.fsm.v1.WriteJournal.replies:type_name -> fanfold.fsm.v1.Reply
-	13,  // 141: fanfold.fsm.v1.WriteJournal.next_input:type_name -> fanfold.fsm.v1.Value
-	76,  // 142: fanfold.fsm.v1.WriteJournal.more_cases:type_name -> fanfold.fsm.v1.JournalCase
-	13,  // 143: fanfold.fsm.v1.JournalRecord.value:type_name -> fanfold.fsm.v1.Value
-	52,  // 144: fanfold.fsm.v1.JournalRecord.error:type_name -> fanfold.fsm.v1.Error
-	76,  // 145: fanfold.fsm.v1.JournalRecord.cases:type_name -> fanfold.fsm.v1.JournalCase
-	78,  // 146: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
-	46,  // 147: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
-	47,  // 148: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
-	79,  // 149: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
-	13,  // 150: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
-	89,  // 151: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
-	15,  // 152: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
-	94,  // 153: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
-	93,  // 154: fanfold.fsm.v1.CreateLink.question:type_name -> fanfold.fsm.v1.QuestionRef
-	155, // [155:155] is the sub-list for method output_type
-	155, // [155:155] is the sub-list for method input_type
-	155, // [155:155] is the sub-list for extension type_name
-	155, // [155:155] is the sub-list for extension extendee
-	0,   // [0:155] is the sub-list for field type_name
+	55,  // 73: fanfold.fsm.v1.Command.mark_finished:type_name -> fanfold.fsm.v1.MarkFinished
+	34,  // 74: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
+	50,  // 75: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
+	7,   // 76: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
+	9,   // 77: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
+	14,  // 78: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
+	13,  // 79: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
+	115, // 80: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
+	100, // 81: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
+	101, // 82: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
+	76,  // 83: fanfold.fsm.v1.JobOptions.fork_from:type_name -> fanfold.fsm.v1.JournalCut
+	13,  // 84: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
+	0,   // 85: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
+	1,   // 86: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
+	19,  // 87: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
+	76,  // 88: fanfold.fsm.v1.RetryJob.from:type_name -> fanfold.fsm.v1.JournalCut
+	26,  // 89: fanfold.fsm.v1.RetryJob.answers:type_name -> fanfold.fsm.v1.Answers
+	46,  // 90: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 91: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
+	102, // 92: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
+	46,  // 93: fanfold.fsm.v1.AppendStream.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 94: fanfold.fsm.v1.AppendStream.task:type_name -> fanfold.fsm.v1.TaskRef
+	116, // 95: fanfold.fsm.v1.AppendStream.batches:type_name -> fanfold.fsm.v1.StreamBatch
+	13,  // 96: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
+	26,  // 97: fanfold.fsm.v1.ChangeInput.answers:type_name -> fanfold.fsm.v1.Answers
+	38,  // 98: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
+	39,  // 99: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
+	103, // 100: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
+	36,  // 101: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
+	37,  // 102: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
+	7,   // 103: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
+	46,  // 104: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 105: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	13,  // 106: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
+	49,  // 107: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
+	52,  // 108: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
+	46,  // 109: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 110: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
+	46,  // 111: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 112: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	52,  // 113: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
+	75,  // 114: fanfold.fsm.v1.FailTask.step:type_name -> fanfold.fsm.v1.JournalRecord
+	43,  // 115: fanfold.fsm.v1.FailTask.begun:type_name -> fanfold.fsm.v1.BegunStep
+	46,  // 116: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 117: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	43,  // 118: fanfold.fsm.v1.ReleaseTask.begun:type_name -> fanfold.fsm.v1.BegunStep
+	46,  // 119: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 120: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	46,  // 121: fanfold.fsm.v1.MarkFinished.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 122: fanfold.fsm.v1.MarkFinished.task:type_name -> fanfold.fsm.v1.TaskRef
+	60,  // 123: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
+	57,  // 124: fanfold.fsm.v1.StartRedrive.bulk:type_name -> fanfold.fsm.v1.Bulk
+	4,   // 125: fanfold.fsm.v1.Bulk.action:type_name -> fanfold.fsm.v1.Bulk.Action
+	26,  // 126: fanfold.fsm.v1.Bulk.answers:type_name -> fanfold.fsm.v1.Answers
+	59,  // 127: fanfold.fsm.v1.AdvanceBulk.jobs:type_name -> fanfold.fsm.v1.BulkJob
+	76,  // 128: fanfold.fsm.v1.BulkJob.from:type_name -> fanfold.fsm.v1.JournalCut
+	104, // 129: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
+	91,  // 130: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
+	91,  // 131: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
+	91,  // 132: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
+	90,  // 133: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
+	2,   // 134: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
+	3,   // 135: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
+	70,  // 136: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	70,  // 137: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	46,  // 138: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 139: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	46,  // 140: fanfold.fsm.v1.WriteJournal.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 141: fanfold.fsm.v1.WriteJournal.task:type_name -> fanfold.fsm.v1.TaskRef
+	75,  // 142: fanfold.fsm.v1.WriteJournal.records:type_name -> fanfold.fsm.v1.JournalRecord
+	49,  // 143: fanfold.fsm.v1.WriteJournal.replies:type_name -> fanfold.fsm.v1.Reply
+	13,  // 144: fanfold.fsm.v1.WriteJournal.next_input:type_name -> fanfold.fsm.v1.Value
+	77,  // 145: fanfold.fsm.v1.WriteJournal.more_cases:type_name -> fanfold.fsm.v1.JournalCase
+	13,  // 146: fanfold.fsm.v1.JournalRecord.value:type_name -> fanfold.fsm.v1.Value
+	52,  // 147: fanfold.fsm.v1.JournalRecord.error:type_name -> fanfold.fsm.v1.Error
+	77,  // 148: fanfold.fsm.v1.JournalRecord.cases:type_name -> fanfold.fsm.v1.JournalCase
+	79,  // 149: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
+	46,  // 150: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
+	47,  // 151: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
+	80,  // 152: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
+	13,  // 153: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
+	90,  // 154: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
+	15,  // 155: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
+	95,  // 156: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
+	94,  // 157: fanfold.fsm.v1.CreateLink.question:type_name -> fanfold.fsm.v1.QuestionRef
+	158, // [158:158] is the sub-list for method output_type
+	158, // [158:158] is the sub-list for method input_type
+	158, // [158:158] is the sub-list for extension type_name
+	158, // [158:158] is the sub-list for extension extendee
+	0,   // [0:158] is the sub-list for field type_name
 }
 
 func init() { file_fsmpb_command_proto_init() }
@@ -9739,20 +9846,21 @@ func file_fsmpb_command_proto_init() {
 		(*Command_BindJob)(nil),
 		(*Command_TellJob)(nil),
 		(*Command_ChangeInput)(nil),
+		(*Command_MarkFinished)(nil),
 		(*Command_SetMap)(nil),
 		(*Command_CompleteItems)(nil),
 	}
 	file_fsmpb_command_proto_msgTypes[3].OneofWrappers = []any{}
 	file_fsmpb_command_proto_msgTypes[29].OneofWrappers = []any{}
 	file_fsmpb_command_proto_msgTypes[46].OneofWrappers = []any{}
-	file_fsmpb_command_proto_msgTypes[63].OneofWrappers = []any{}
+	file_fsmpb_command_proto_msgTypes[64].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsmpb_command_proto_rawDesc), len(file_fsmpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   99,
+			NumMessages:   100,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

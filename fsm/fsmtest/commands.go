@@ -286,3 +286,9 @@ func Upload(name string, doc []byte) ([]*fsmpb.Command, *fsmpb.Value) {
 	sum := sha256.Sum256(sums)
 	return cmds, &fsmpb.Value{Blob: &fsmpb.Blob{Id: id[:], Size: uint64(len(doc)), Sha256: sum[:]}}
 }
+
+// Finished says that a result is being uploaded, for a report or for the write with that sequence.
+func Finished(g txn.Grant, sequence uint64) *fsmpb.Command {
+	c := &fsmpb.MarkFinished{Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(), Sequence: sequence}
+	return &fsmpb.Command{Kind: &fsmpb.Command_MarkFinished{MarkFinished: c}}
+}

@@ -246,9 +246,12 @@ func (s *Script) Silent(t *rapid.T) {
 		t.Skip()
 	}
 	g := rapid.SampledFrom(s.Held).Draw(t, "lease")
-	r := s.Apply(&fsmpb.Command{Kind: &fsmpb.Command_TimeOutTask{
-		TimeOutTask: &fsmpb.TimeOutTask{Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto()},
-	}})
+	c := &fsmpb.TimeOutTask{Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto()}
+	if s.H.M.Version() >= meta.VersionFinished && rapid.Bool().Draw(t, "uploads") {
+		s.Apply(Finished(g, 0))
+		c.StalledMs = rapid.Int64Range(0, 1).Draw(t, "stalled")
+	}
+	r := s.Apply(&fsmpb.Command{Kind: &fsmpb.Command_TimeOutTask{TimeOutTask: c}})
 	if a := r.Answers[0]; a.Refusal != nil && a.Refusal.Code != refusal.CodeInvalid && a.Refusal.Code != refusal.CodeStale {
 		t.Fatal(a.Refusal)
 	}

@@ -170,7 +170,7 @@ func (r *Runner) command(t *testing.T, d *datadriven.TestData) *fsmpb.Command {
 		return r.hook(t, d, who)
 	case "schedule", "unschedule", "pause", "resume", "trigger", "backfill":
 		return r.schedule(t, d, who)
-	case "complete", "fail", "release", "save", "log", "silent":
+	case "complete", "fail", "release", "save", "log", "silent", "finished":
 		return r.report(t, d, who)
 	}
 	if c := parseQueueCommand(d, who); c != nil {
@@ -198,10 +198,12 @@ func (r *Runner) report(t *testing.T, d *datadriven.TestData, task string) *fsmp
 		return Release(g)
 	case "save", "log":
 		return saveOrLog(d, g)
+	case "finished":
+		return Finished(g, 0)
 	case "silent":
-		return &fsmpb.Command{Kind: &fsmpb.Command_TimeOutTask{
-			TimeOutTask: &fsmpb.TimeOutTask{Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto()},
-		}}
+		return &fsmpb.Command{Kind: &fsmpb.Command_TimeOutTask{TimeOutTask: &fsmpb.TimeOutTask{
+			Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(), StalledMs: number(d, "stalled"),
+		}}}
 	}
 	c := Failure(g, strings.TrimSpace(d.Input), arg(d, "permanent") != "")
 	c.GetFailTask().RetryAfterMs = number(d, "after")

@@ -99,7 +99,11 @@ func (w *workerConn) writeJournals(ctx context.Context, writes []*apiv1.JournalW
 	var rejected engine.Acks
 	for _, write := range writes {
 		f := convert.ParseFence(write.GetFence())
+		hasValues := w.inlineValues(write)
 		cmd, refusal := convert.ParseJournalWrite(w.out.Session(), write, scope)
+		if !hasValues {
+			refusal = errUploadLost
+		}
 		if refusal == nil && a.Role == fsm.RoleBackup && slices.ContainsFunc(write.GetRecords(), hasGraph) {
 			refusal = convert.Refuse(fsm.CodeInvalid, "a worker with the role backup cannot make calls or register compensations")
 		}

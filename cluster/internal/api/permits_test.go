@@ -57,6 +57,7 @@ var calls = map[string]struct {
 	"PollJobs":           {"read submit operate", authz.CodeForbidden, 0},
 	"PollWork":           {"work backup", authz.CodeForbidden, 0},
 	"SendWork":           {"work backup", authz.CodeForbidden, 0},
+	"Upload":             {"work backup", authz.CodeForbidden, 0},
 	"GetJob":             {"read submit operate", codeNotFound, 0},
 	"ListJobs":           {"read submit operate", authz.CodeForbidden, 0},
 	"CountJobs":          {"read submit operate", authz.CodeForbidden, 0},

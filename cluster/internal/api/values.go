@@ -202,8 +202,8 @@ func writeValue(w io.Writer, v *fsm.View, j *fsm.JobView, q *apiv1.ReadValueRequ
 // backend adapts the server to package httpapi.
 type backend struct{ *server }
 
-// Upload is like PutChunk, for a chunk that counts against a namespace.
-func (b backend) Upload(ctx context.Context, namespace string, q *apiv1.PutChunkRequest) error {
+// PutChunkIn is like PutChunk, for a chunk that counts against a namespace.
+func (b backend) PutChunkIn(ctx context.Context, namespace string, q *apiv1.PutChunkRequest) error {
 	_, err := b.PutChunk(withHeader(ctx, wire.NamespaceHeader, namespace), q)
 	return err
 }

@@ -234,6 +234,9 @@ func (w *workerConn) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
 	if err := w.out.Prefetch(ctx, prefetch); err != nil { // before the reports that free its slots
 		return err
 	}
+	if err := w.markFinished(ctx, msg.GetFinished()); err != nil {
+		return err
+	}
 	if err := w.writeJournals(ctx, msg.GetJournalWrites()); err != nil {
 		return err
 	}
@@ -274,7 +277,7 @@ func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report, leavin
 	if len(reports) == 0 {
 		return nil
 	}
-	cmds, fences, wrong := convert.ParseReports(w.out.Session(), reports)
+	cmds, fences, wrong := convert.ParseReports(w.out.Session(), w.inlineResults(reports))
 	for i, c := range cmds {
 		if r := c.GetReleaseTask(); r != nil {
 			r.AfterReconnect = !leaving && w.out.SpansReconnect(fences[i])

@@ -11,6 +11,9 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
+// Workers of 0.9 send results of up to 256 KiB within their messages, and any worker does so with
+// replies and the results of short map items. This file lets such a message pass a slow link.
+
 // slowUploads knows the sessions whose stream is in a slow upload. It is safe for concurrent use.
 type slowUploads struct {
 	until sync.Map // by session, the time.Time at which its upload counts as over without another part

@@ -30,8 +30,8 @@ var OpenAPI []byte
 // Backend is the main API of this node.
 type Backend interface {
 	apiv1connect.FanfoldHandler
-	// Upload stores a chunk of a value, and counts it against a namespace.
-	Upload(ctx context.Context, namespace string, chunk *apiv1.PutChunkRequest) error
+	// PutChunkIn stores a chunk of a value, and counts it against a namespace.
+	PutChunkIn(ctx context.Context, namespace string, chunk *apiv1.PutChunkRequest) error
 	CopyValue(context.Context, *apiv1.ReadValueRequest, io.Writer) error
 	// LoadValue returns a value, whose memory is reserved until the request ends.
 	LoadValue(context.Context, *apiv1.ReadValueRequest) ([]byte, error)
@@ -56,6 +56,7 @@ func New(api Backend) http.Handler {
 	mux.Handle("POST /v1/worker/poll", withIdempotencyKey(post(h, pollBodyMax, h.poll)))
 	mux.Handle("POST /v1/worker/heartbeat", post(h, pollBodyMax, h.heartbeat))
 	mux.Handle("POST /v1/worker/report", post(h, bodyMax, h.report))
+	mux.HandleFunc("POST /v1/worker/upload", h.upload)
 	return mux
 }
 
@@ -111,7 +112,7 @@ func (h *handler) value(ctx context.Context, namespace string, doc json.RawMessa
 	}
 	id, sum, err := wire.Upload(doc, func(id []byte, index uint32, chunk []byte) error {
 		req := &apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result}
-		return h.api.Upload(ctx, namespace, req)
+		return h.api.PutChunkIn(ctx, namespace, req)
 	})
 	if err != nil {
 		return nil, err

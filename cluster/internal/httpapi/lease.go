@@ -8,7 +8,7 @@ import (
 )
 
 // lease identifies an attempt. Workers see it as an opaque string, which survives languages whose
-// numbers have 53 bits. The Ruby and .NET workers decode it, so its encoding is fixed.
+// numbers have 53 bits. The Ruby and .NET workers of 0.9 decode it, so its encoding is fixed.
 type lease struct {
 	Job   [16]byte
 	Step  uint32

@@ -29,6 +29,7 @@ type reportRequest struct {
 type outcome struct {
 	Lease     *lease          `json:"lease"`
 	Result    json.RawMessage `json:"result"`
+	Blob      *blob           `json:"blob"` // instead of Result
 	Error     *taskError      `json:"error"`
 	Release   bool            `json:"release"`
 	LeaseLost bool            `json:"leaseLost"`
@@ -112,6 +113,8 @@ func parseOutcome(doc json.RawMessage) (o outcome, err error) {
 	switch hasResult := len(o.Result) > 0 && string(o.Result) != "null"; {
 	case o.Lease == nil || (o.Error != nil && (o.Release || hasResult)) || (o.Release && hasResult):
 		return o, errors.New("a report needs a lease, and at most one of result, error and release")
+	case o.Blob != nil && (hasResult || o.Error != nil || o.Release):
+		return o, errors.New("a report with a blob has no result, error or release")
 	case o.LeaseLost && !o.Release:
 		return o, errors.New("leaseLost requires release")
 	case len(o.Replies) > 0 && (o.Error != nil || o.Release):
@@ -125,7 +128,7 @@ func parseOutcome(doc json.RawMessage) (o outcome, err error) {
 // reject lists a report as rejected, and fails its attempt unless that has ended.
 func (r *reporter) reject(l lease, code, message string) {
 	r.rejected = append(r.rejected, rejection{l.String(), code, message})
-	if code != "STALE" && code != "CANCELED" {
+	if code != "STALE" && code != "CANCELED" && code != "NOT_FOUND" { // a lost upload is sent again
 		failure := &taskError{Type: errorInvalidReport, Message: "the worker's report was rejected: " + message}
 		r.failures = append(r.failures, outcome{Lease: &l, Error: failure})
 	}
@@ -182,6 +185,9 @@ func (r *reporter) translate(ctx context.Context, o outcome) (*apiv1.Report, err
 		}}
 	case o.Release:
 		report.Outcome, report.LeaseLost = &apiv1.Report_Release{Release: true}, o.LeaseLost
+	case o.Blob != nil:
+		value := &apiv1.Value{Blob: &apiv1.Blob{Id: o.Blob.ID, Size: o.Blob.Size, Sha256: o.Blob.SHA256}}
+		report.Outcome, report.Replies = &apiv1.Report_Result{Result: value}, translateReplies(o.Replies)
 	default:
 		value, err := r.h.value(ctx, r.q.Namespace, o.Result, true)
 		if err != nil {

@@ -165,6 +165,7 @@ type heartbeatRequest struct {
 	Session   uint64  `json:"session,string"`
 	Namespace string  `json:"namespace"`
 	Running   []lease `json:"running"`
+	Finished  []lease `json:"finished"`
 	Drain     bool    `json:"drain"`
 	Stopped   bool    `json:"stopped"`
 	Close     bool    `json:"close"`
@@ -184,13 +185,16 @@ type heartbeatResponse struct {
 }
 
 func (h *handler) heartbeat(ctx context.Context, q *heartbeatRequest) (*heartbeatResponse, error) {
-	if err := checkLeases(max(len(q.Running), len(q.Progress))); err != nil {
+	if err := checkLeases(max(len(q.Running), len(q.Progress), len(q.Finished))); err != nil {
 		return nil, err
 	}
 	running, held := indexLeases(q.Running)
 	work := &apiv1.WorkRequest{Heartbeat: true, Drain: q.Drain || q.Stopped, Stopped: q.Stopped, Goodbye: q.Close}
 	for _, f := range held { // for tasks with a heartbeat timeout
 		work.Progress = append(work.Progress, &apiv1.Progress{Fence: f})
+	}
+	for _, l := range q.Finished {
+		work.Finished = append(work.Finished, &apiv1.Finished{Fence: l.fence(), Task: l.task()})
 	}
 	for _, p := range q.Progress { // the last entry of an attempt counts
 		if p.Lease == (lease{}) {

@@ -21,6 +21,7 @@ type Lease struct {
 	GrantedMS   int64
 	LimitMS     int64 // when the attempt times out; 0 = never
 	HeartbeatMS int64 // the heartbeat timeout; 0 = none
+	Finished    bool  // its result is being uploaded, so no timeout applies. Invariant: LimitMS is 0.
 
 	stored bool // Pebble has a record of it
 	dirty  bool // it has changed since the last commit
@@ -38,6 +39,9 @@ func EncodeLease(l *Lease) []byte {
 	e.Uint(uint64(l.HeartbeatMS))
 	e.Uint(uint64(l.Kind))
 	e.Uint(l.Part)
+	if l.Finished {
+		e.Bool(true)
+	}
 	return e
 }
 
@@ -53,6 +57,7 @@ func DecodeLease(b []byte) *Lease {
 	l.HeartbeatMS = int64(d.Uint())
 	l.Kind = d.U32()
 	l.Part = d.Uint()
+	l.Finished = len(d.Rest) > 0 && d.Bool()
 	d.End()
 	return l
 }

@@ -138,6 +138,7 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 	}
 	a.setAsideSignal(h, c)
 	a.save(h)
+	lease.ResumeAttemptTimeout(a.t, &a.j.Plan.Steps[a.ref.Step], a.session, a.fence, a.lease)
 	if len(w.entries) > 0 {
 		a.progressed()
 	}

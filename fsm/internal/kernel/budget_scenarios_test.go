@@ -216,6 +216,10 @@ var scenarios = withSamples(map[string]scenario{
 			}}
 		})
 	},
+	"mark_finished": func(w *fixture) []*fsmpb.Command {
+		_, grants := w.startedJobs()
+		return each(grants, func(g txn.Grant) *fsmpb.Command { return fsmtest.Finished(g, 1) })
+	},
 	"save_task": func(w *fixture) []*fsmpb.Command {
 		_, grants := w.startedJobs()
 		return each(grants, func(g txn.Grant) *fsmpb.Command {

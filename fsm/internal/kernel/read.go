@@ -27,6 +27,26 @@ func (m *Machine) JobHead(id record.JobID) (namespace string, s record.JobState,
 	return m.reads.JobHead(id)
 }
 
+// UnclaimedBlob returns the size and the checksum of what has been stored of a blob, as last
+// committed. It refuses a blob that belongs to a job.
+func (m *Machine) UnclaimedBlob(id record.BlobID) (size int, sum []byte, err error) {
+	defer record.Catch(&err)
+	if err := m.Enter(); err != nil {
+		return 0, nil, err
+	}
+	defer m.Readers.Leave()
+	raw := m.reads.Get(record.KeyBlob(id))
+	if raw == nil {
+		return 0, nil, nil
+	}
+	b := job.DecodeBlob(raw)
+	if !b.Owner.IsZero() {
+		return 0, nil, refusal.New(refusal.CodeConflict, "blob %x is in use: upload under a new id", id[:])
+	}
+	all := b.Sum()
+	return int(b.Size), all[:], nil
+}
+
 // Submitted reports, for each submission, whether an applied submission has the same job ID or
 // idempotency key. It does not commit the write buffer.
 func (m *Machine) Submitted(all []*fsmpb.SubmitJob) (known []bool, err error) {

@@ -36,6 +36,27 @@ func PostponeAttemptTimeout(t *txn.Tx, s *dispatch.Session, f record.Fence, l *d
 	t.SaveLease(s.ID, f, l)
 }
 
+// SuspendAttemptTimeout marks a valid lease as finished.
+func SuspendAttemptTimeout(t *txn.Tx, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
+	clearAttemptTimeout(t, l)
+	l.LimitMS = 0
+	l.Finished = true
+	t.SaveLease(s.ID, f, l)
+}
+
+// ResumeAttemptTimeout gives the next step of a function its timeout, if the lease is marked as
+// finished.
+func ResumeAttemptTimeout(t *txn.Tx, sp *job.StepPlan, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
+	if !l.Finished {
+		return
+	}
+	l.Finished = false
+	t.SaveLease(s.ID, f, l)
+	if ms := job.AttemptTimeoutMS(&sp.Opts); ms > 0 {
+		PostponeAttemptTimeout(t, s, f, l, t.Now+ms)
+	}
+}
+
 const (
 	// TrialWaitMS is how long a task that may have crashed its worker waits for a trial, a run in
 	// isolation, before it runs without one. It applies only before meta.VersionGroupTrials.

@@ -196,6 +196,8 @@ const (
 	VersionDefaultOrder  = Version12 // queues serve started jobs first, unless they are set otherwise
 	VersionFailingRuns   = Version12 // a job that keeps failing makes way for its schedule's next run
 	VersionDebounceOrder = Version12 // the debounced jobs of a key run one after another
+
+	VersionFinished = Version12 // MarkFinished and TimeOutTask.stalled_ms
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later

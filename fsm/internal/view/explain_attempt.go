@@ -75,6 +75,9 @@ func (x *explainer) runningReason(tk *job.Task) Reason {
 		if x.v.prefetched(s, l.Queue, tk.Fence) {
 			r.Text = fmt.Sprintf("attempt %d was prefetched by worker %s, and waits there for a free slot", tk.Attempts+1, r.Worker)
 		}
+		if l.Finished {
+			r.Text = fmt.Sprintf("attempt %d has finished, and worker %s is uploading its result", tk.Attempts+1, r.Worker)
+		}
 	}
 	if s.Away {
 		left := time.Duration(max(s.TtlMS-s.SilenceMS(x.v.NowMS()), 0)) * time.Millisecond

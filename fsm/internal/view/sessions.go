@@ -165,21 +165,23 @@ func (v View) SlotHolders(id record.JobID, step string) (sessions []uint64, fenc
 	return sessions, fences, err
 }
 
-// Heartbeat is a running attempt that must send a heartbeat at least every LimitMS.
+// Heartbeat is a running attempt that must send a heartbeat at least every LimitMS, unless that
+// is 0 or the attempt is marked as finished.
 type Heartbeat struct {
-	Session uint64
-	Fence   record.Fence
-	Task    record.TaskRef
-	LimitMS int64
+	Session  uint64
+	Fence    record.Fence
+	Task     record.TaskRef
+	LimitMS  int64
+	Finished bool
 }
 
-// Heartbeats lists the running attempts that have a heartbeat timeout.
+// Heartbeats lists the running attempts that have a heartbeat timeout, or are marked as finished.
 func (v View) Heartbeats() (all []Heartbeat, err error) {
 	defer record.Catch(&err)
 	v.Disk.Scan([]byte{record.TagLease}, []byte{record.TagLease + 1}, func(k, b []byte) bool {
 		session, f := record.ParseLease(k)
-		if l := dispatch.DecodeLease(b); l.HeartbeatMS > 0 && !l.Revoked {
-			all = append(all, Heartbeat{session, f, l.Ref, l.HeartbeatMS})
+		if l := dispatch.DecodeLease(b); (l.HeartbeatMS > 0 || l.Finished) && !l.Revoked {
+			all = append(all, Heartbeat{session, f, l.Ref, l.HeartbeatMS, l.Finished})
 		}
 		return true
 	})

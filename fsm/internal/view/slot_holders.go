@@ -105,6 +105,6 @@ func (v View) slotHolder(l *dispatch.Lease, worker string) SlotHolder {
 	return SlotHolder{
 		Subject: v.subject(l.Ref), Task: dispatch.DecodeKind(l.Kind, v.Disk.MustGet(record.KeyKind(l.Kind))).Name,
 		Worker: worker, SinceMS: v.State.Shown(l.GrantedMS),
-		Supervised: !l.Revoked && (l.LimitMS != 0 || l.HeartbeatMS != 0),
+		Supervised: !l.Revoked && (l.LimitMS != 0 || l.HeartbeatMS != 0 || l.Finished),
 	}
 }

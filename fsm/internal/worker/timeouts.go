@@ -27,20 +27,26 @@ func FireAttemptTimeout(t *txn.Tx, ref record.TaskRef) {
 		fmt.Sprintf("the attempt ran for %v, its limit; its lease ended", workflow.Millis(t.Now-l.GrantedMS)))
 }
 
-// TimeOutTask fails an attempt whose handler has missed its heartbeat timeout. The engine proposes
-// it, because heartbeats of tasks, like those of sessions, are not written to the log and only the
-// engine sees them.
+// TimeOutTask fails an attempt whose handler has missed its heartbeat timeout, or whose upload has
+// stalled. The engine proposes it, because heartbeats and pieces are not written to the log and only
+// the engine sees them.
 //
-// Refusals: STALE (the attempt has ended), INVALID.
+// Refusals: STALE (the attempt has ended, or has begun or ended its upload since), INVALID.
 func TimeOutTask(t *txn.Tx, c *fsmpb.TimeOutTask) txn.Answer {
 	ref, fence, s, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
 	if refused != nil {
 		return txn.Answer{Refusal: refused}
 	}
-	if l == nil || l.Revoked {
+	if l == nil || l.Revoked || l.Finished != (c.StalledMs > 0) {
 		return RejectStale(t, ref, fence)
 	}
 	j := t.Job(ref.Job)
+	if l.Finished {
+		timeOutAttempt(t, j, ref, t.Task(j, ref), s, fence, l, job.EndTimeout, fmt.Sprintf(
+			"the handler has finished, but its worker could upload nothing for %v; see that worker's log",
+			workflow.Millis(c.StalledMs)))
+		return txn.Answer{Job: j.ID, State: j.State}
+	}
 	limit := j.Plan.Steps[ref.Step].Opts.HeartbeatMS
 	if limit == 0 {
 		return txn.Reject(refusal.CodeInvalid, "task %s has no heartbeat limit: set heartbeat_ms on its step", ref)

@@ -35,6 +35,7 @@ const (
 	continued // a job continued as new, so none of its tasks is done
 	renewed   // after a retry, the step of ref starts clean under a new idempotency key
 	serving   // a new leader started to serve
+	uploading // the handler has finished, so the attempt has no timeout
 	drained   // a worker announced its shutdown
 )
 
@@ -211,6 +212,8 @@ func command(e event, c *fsmpb.Command, a fsm.Answer) (_ event, ok bool) {
 		}
 	case *fsmpb.Command_TimeOutTask:
 		return task(heartbeatMissed, k.TimeOutTask.Session, k.TimeOutTask.Fence, k.TimeOutTask.Task)
+	case *fsmpb.Command_MarkFinished:
+		return task(uploading, k.MarkFinished.Session, k.MarkFinished.Fence, k.MarkFinished.Task)
 	case *fsmpb.Command_DetachSessions:
 		e.kind, e.servingMS = serving, max(e.nowMS, k.DetachSessions.ServingMs)
 		return e, true

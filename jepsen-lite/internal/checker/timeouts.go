@@ -2,6 +2,7 @@ package checker
 
 import (
 	"fmt"
+	"math"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -50,6 +51,10 @@ func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict
 			}
 		case heartbeatMissed:
 			silent[e.fence] = true
+		case uploading:
+			if e.nowMS < due[e.fence] {
+				due[e.fence] = math.MaxInt64
+			}
 		case serving:
 			for f, at := range due {
 				if at < e.servingMS+reconnectMS {

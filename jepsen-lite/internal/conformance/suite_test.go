@@ -136,6 +136,8 @@ type scenario struct {
 
 // scenarios lists the slowest first, so that they overlap with the others.
 var scenarios = []scenario{
+	{"SlowLink", slowLink, embedding},
+	{"RejectedUploads", rejectedUploads, embedding},
 	{"RejectedWait", forEachWait(rejectedWait), client},
 	{"LostResult", forEachWait(lostResult), client},
 	{"Outage", outage, ""},

@@ -78,6 +78,8 @@ func command(c *fsmpb.Command) (string, fsm.JobID) {
 		return s + fmt.Sprintf(" (%s: %s)", k.FailTask.GetError().GetType(), short(k.FailTask.GetError().GetMessage())), job
 	case *fsmpb.Command_ReleaseTask:
 		return task("ReleaseTask", k.ReleaseTask.Session, k.ReleaseTask.Fence, k.ReleaseTask.Task)
+	case *fsmpb.Command_MarkFinished:
+		return task("MarkFinished", k.MarkFinished.Session, k.MarkFinished.Fence, k.MarkFinished.Task)
 	case *fsmpb.Command_TimeOutTask:
 		return task("TimeOutTask", k.TimeOutTask.Session, k.TimeOutTask.Fence, k.TimeOutTask.Task)
 	case *fsmpb.Command_SaveTask:

@@ -3110,6 +3110,7 @@ type WorkRequest struct {
 	JournalWrites []*JournalWrite `protobuf:"bytes,52,rep,name=journal_writes,json=journalWrites,proto3" json:"journal_writes,omitempty"`
 	// New numbers of slots. If the queues share slots, that of any queue is the total. From cluster version 8.
 	Slots         []*QueueSlots `protobuf:"bytes,10,rep,name=slots,proto3" json:"slots,omitempty"`
+	Finished      []*Finished   `protobuf:"bytes,11,rep,name=finished,proto3" json:"finished,omitempty"` // ignored before cluster version 12
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3228,6 +3229,214 @@ func (x *WorkRequest) GetSlots() []*QueueSlots {
 	return nil
 }
 
+func (x *WorkRequest) GetFinished() []*Finished {
+	if x != nil {
+		return x.Finished
+	}
+	return nil
+}
+
+// Finished says that a handler, or a function's step, has returned, and that its result is being
+// uploaded. The attempt's timeouts then no longer apply. It fails instead if no upload of its session
+// advances for four TTLs.
+type Finished struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Fence         *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	Task          *Task                  `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
+	JournalWrite  uint64                 `protobuf:"varint,3,opt,name=journal_write,json=journalWrite,proto3" json:"journal_write,omitempty"` // the sequence of the write that will follow; 0 for a report
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Finished) Reset() {
+	*x = Finished{}
+	mi := &file_v1_fanfold_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Finished) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Finished) ProtoMessage() {}
+
+func (x *Finished) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Finished.ProtoReflect.Descriptor instead.
+func (*Finished) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *Finished) GetFence() *Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *Finished) GetTask() *Task {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *Finished) GetJournalWrite() uint64 {
+	if x != nil {
+		return x.JournalWrite
+	}
+	return 0
+}
+
+type UploadRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Id            []byte                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`      // of the value: 16 random bytes
+	Size          uint64                 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"` // of the value: at most 64 MiB
+	Offset        uint64                 `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
+	Data          []byte                 `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"` // at most 768 KiB
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UploadRequest) Reset() {
+	*x = UploadRequest{}
+	mi := &file_v1_fanfold_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UploadRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UploadRequest) ProtoMessage() {}
+
+func (x *UploadRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UploadRequest.ProtoReflect.Descriptor instead.
+func (*UploadRequest) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *UploadRequest) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *UploadRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *UploadRequest) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *UploadRequest) GetSize() uint64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *UploadRequest) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *UploadRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+type UploadResponse struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Offset uint64                 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"` // where to continue; a failover may move it back
+	// Set once the value is complete. If a message that refers to it is answered with NOT_FOUND, upload
+	// the value again under a new ID.
+	Blob          *Blob `protobuf:"bytes,2,opt,name=blob,proto3" json:"blob,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UploadResponse) Reset() {
+	*x = UploadResponse{}
+	mi := &file_v1_fanfold_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UploadResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UploadResponse) ProtoMessage() {}
+
+func (x *UploadResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UploadResponse.ProtoReflect.Descriptor instead.
+func (*UploadResponse) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *UploadResponse) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *UploadResponse) GetBlob() *Blob {
+	if x != nil {
+		return x.Blob
+	}
+	return nil
+}
+
 type PollWorkRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Hello *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"` // held must list every attempt whose report is not acknowledged yet
@@ -3245,7 +3454,7 @@ type PollWorkRequest struct {
 
 func (x *PollWorkRequest) Reset() {
 	*x = PollWorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[38]
+	mi := &file_v1_fanfold_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3257,7 +3466,7 @@ func (x *PollWorkRequest) String() string {
 func (*PollWorkRequest) ProtoMessage() {}
 
 func (x *PollWorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[38]
+	mi := &file_v1_fanfold_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3270,7 +3479,7 @@ func (x *PollWorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollWorkRequest.ProtoReflect.Descriptor instead.
 func (*PollWorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{38}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PollWorkRequest) GetHello() *Hello {
@@ -3324,7 +3533,7 @@ type SendWorkRequest struct {
 
 func (x *SendWorkRequest) Reset() {
 	*x = SendWorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[39]
+	mi := &file_v1_fanfold_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3336,7 +3545,7 @@ func (x *SendWorkRequest) String() string {
 func (*SendWorkRequest) ProtoMessage() {}
 
 func (x *SendWorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[39]
+	mi := &file_v1_fanfold_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3349,7 +3558,7 @@ func (x *SendWorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendWorkRequest.ProtoReflect.Descriptor instead.
 func (*SendWorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{39}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SendWorkRequest) GetSession() uint64 {
@@ -3400,7 +3609,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_v1_fanfold_proto_msgTypes[40]
+	mi := &file_v1_fanfold_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3412,7 +3621,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[40]
+	mi := &file_v1_fanfold_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3425,7 +3634,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{40}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TaskLog) GetFence() *Fence {
@@ -3493,7 +3702,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_v1_fanfold_proto_msgTypes[41]
+	mi := &file_v1_fanfold_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3505,7 +3714,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[41]
+	mi := &file_v1_fanfold_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3518,7 +3727,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{41}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Hello) GetSession() uint64 {
@@ -3666,7 +3875,7 @@ type AppendCount struct {
 
 func (x *AppendCount) Reset() {
 	*x = AppendCount{}
-	mi := &file_v1_fanfold_proto_msgTypes[42]
+	mi := &file_v1_fanfold_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3678,7 +3887,7 @@ func (x *AppendCount) String() string {
 func (*AppendCount) ProtoMessage() {}
 
 func (x *AppendCount) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[42]
+	mi := &file_v1_fanfold_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3691,7 +3900,7 @@ func (x *AppendCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendCount.ProtoReflect.Descriptor instead.
 func (*AppendCount) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{42}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AppendCount) GetFence() *Fence {
@@ -3725,7 +3934,7 @@ type QueueSlots struct {
 
 func (x *QueueSlots) Reset() {
 	*x = QueueSlots{}
-	mi := &file_v1_fanfold_proto_msgTypes[43]
+	mi := &file_v1_fanfold_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3737,7 +3946,7 @@ func (x *QueueSlots) String() string {
 func (*QueueSlots) ProtoMessage() {}
 
 func (x *QueueSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[43]
+	mi := &file_v1_fanfold_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3750,7 +3959,7 @@ func (x *QueueSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueSlots.ProtoReflect.Descriptor instead.
 func (*QueueSlots) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{43}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *QueueSlots) GetQueue() string {
@@ -3781,7 +3990,7 @@ type TaskKind struct {
 
 func (x *TaskKind) Reset() {
 	*x = TaskKind{}
-	mi := &file_v1_fanfold_proto_msgTypes[44]
+	mi := &file_v1_fanfold_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3793,7 +4002,7 @@ func (x *TaskKind) String() string {
 func (*TaskKind) ProtoMessage() {}
 
 func (x *TaskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[44]
+	mi := &file_v1_fanfold_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3806,7 +4015,7 @@ func (x *TaskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskKind.ProtoReflect.Descriptor instead.
 func (*TaskKind) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{44}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TaskKind) GetName() string {
@@ -3861,7 +4070,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_v1_fanfold_proto_msgTypes[45]
+	mi := &file_v1_fanfold_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3873,7 +4082,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[45]
+	mi := &file_v1_fanfold_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3886,7 +4095,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{45}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Report) GetFence() *Fence {
@@ -4042,7 +4251,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_v1_fanfold_proto_msgTypes[46]
+	mi := &file_v1_fanfold_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4054,7 +4263,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[46]
+	mi := &file_v1_fanfold_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4067,7 +4276,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{46}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Failure) GetError() *TaskError {
@@ -4203,7 +4412,7 @@ type WorkResponse struct {
 
 func (x *WorkResponse) Reset() {
 	*x = WorkResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[47]
+	mi := &file_v1_fanfold_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4215,7 +4424,7 @@ func (x *WorkResponse) String() string {
 func (*WorkResponse) ProtoMessage() {}
 
 func (x *WorkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[47]
+	mi := &file_v1_fanfold_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4228,7 +4437,7 @@ func (x *WorkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkResponse.ProtoReflect.Descriptor instead.
 func (*WorkResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{47}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *WorkResponse) GetWelcome() *Welcome {
@@ -4294,7 +4503,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_v1_fanfold_proto_msgTypes[48]
+	mi := &file_v1_fanfold_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4306,7 +4515,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[48]
+	mi := &file_v1_fanfold_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4319,7 +4528,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{48}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Welcome) GetSession() uint64 {
@@ -4458,7 +4667,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_v1_fanfold_proto_msgTypes[49]
+	mi := &file_v1_fanfold_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4470,7 +4679,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[49]
+	mi := &file_v1_fanfold_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4483,7 +4692,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{49}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Assignment) GetFence() *Fence {
@@ -4718,7 +4927,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4730,7 +4939,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4743,7 +4952,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Ack) GetFence() *Fence {
@@ -4808,7 +5017,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4820,7 +5029,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4833,7 +5042,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Revoke) GetFence() *Fence {
@@ -4901,7 +5110,7 @@ type JournalWrite struct {
 
 func (x *JournalWrite) Reset() {
 	*x = JournalWrite{}
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4913,7 +5122,7 @@ func (x *JournalWrite) String() string {
 func (*JournalWrite) ProtoMessage() {}
 
 func (x *JournalWrite) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4926,7 +5135,7 @@ func (x *JournalWrite) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalWrite.ProtoReflect.Descriptor instead.
 func (*JournalWrite) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *JournalWrite) GetFence() *Fence {
@@ -5105,7 +5314,7 @@ type JournalRecord struct {
 
 func (x *JournalRecord) Reset() {
 	*x = JournalRecord{}
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5117,7 +5326,7 @@ func (x *JournalRecord) String() string {
 func (*JournalRecord) ProtoMessage() {}
 
 func (x *JournalRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5130,7 +5339,7 @@ func (x *JournalRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalRecord.ProtoReflect.Descriptor instead.
 func (*JournalRecord) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *JournalRecord) GetKind() string {
@@ -5279,7 +5488,7 @@ type JournalRef struct {
 
 func (x *JournalRef) Reset() {
 	*x = JournalRef{}
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5291,7 +5500,7 @@ func (x *JournalRef) String() string {
 func (*JournalRef) ProtoMessage() {}
 
 func (x *JournalRef) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5304,7 +5513,7 @@ func (x *JournalRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalRef.ProtoReflect.Descriptor instead.
 func (*JournalRef) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *JournalRef) GetStep() string {
@@ -5339,7 +5548,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5351,7 +5560,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5364,7 +5573,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListWorkersRequest) GetNamespace() string {
@@ -5398,7 +5607,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5410,7 +5619,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5423,7 +5632,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -5466,7 +5675,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5478,7 +5687,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5491,7 +5700,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Worker) GetSession() uint64 {
@@ -5616,7 +5825,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5628,7 +5837,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5641,7 +5850,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListQueuesRequest) GetNamespace() string {
@@ -5668,7 +5877,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5680,7 +5889,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5693,7 +5902,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -5983,7 +6192,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x04Task\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\rR\x04step\x12\x14\n" +
-	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\xe8\x03\n" +
+	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\x9a\x04\n" +
 	"\vWorkRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.fanfold.v1.HelloR\x05hello\x12,\n" +
 	"\areports\x18\x02 \x03(\v2\x12.fanfold.v1.ReportR\areports\x12\x1c\n" +
@@ -5997,7 +6206,22 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x04logs\x182 \x03(\v2\x13.fanfold.v1.TaskLogR\x04logs\x12?\n" +
 	"\x0ejournal_writes\x184 \x03(\v2\x18.fanfold.v1.JournalWriteR\rjournalWrites\x12,\n" +
 	"\x05slots\x18\n" +
-	" \x03(\v2\x16.fanfold.v1.QueueSlotsR\x05slots\"\xc1\x01\n" +
+	" \x03(\v2\x16.fanfold.v1.QueueSlotsR\x05slots\x120\n" +
+	"\bfinished\x18\v \x03(\v2\x14.fanfold.v1.FinishedR\bfinished\"~\n" +
+	"\bFinished\x12'\n" +
+	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
+	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12#\n" +
+	"\rjournal_write\x18\x03 \x01(\x04R\fjournalWrite\"\x97\x01\n" +
+	"\rUploadRequest\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12\x1c\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\fR\x02id\x12\x12\n" +
+	"\x04size\x18\x04 \x01(\x04R\x04size\x12\x16\n" +
+	"\x06offset\x18\x05 \x01(\x04R\x06offset\x12\x12\n" +
+	"\x04data\x18\x06 \x01(\fR\x04data\"N\n" +
+	"\x0eUploadResponse\x12\x16\n" +
+	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12$\n" +
+	"\x04blob\x18\x02 \x01(\v2\x10.fanfold.v1.BlobR\x04blob\"\xc1\x01\n" +
 	"\x0fPollWorkRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.fanfold.v1.HelloR\x05hello\x12\x1f\n" +
 	"\vresume_only\x18\x02 \x01(\bR\n" +
@@ -6249,7 +6473,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"U\n" +
 	"\x12ListQueuesResponse\x12)\n" +
 	"\x06queues\x18\x01 \x03(\v2\x11.fanfold.v1.QueueR\x06queues\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index2\x8fF\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index2\xd0F\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
@@ -6295,7 +6519,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tReadValue\x12\x1c.fanfold.v1.ReadValueRequest\x1a\x1d.fanfold.v1.ReadValueResponse0\x01\x12=\n" +
 	"\x04Work\x12\x17.fanfold.v1.WorkRequest\x1a\x18.fanfold.v1.WorkResponse(\x010\x01\x12A\n" +
 	"\bPollWork\x12\x1b.fanfold.v1.PollWorkRequest\x1a\x18.fanfold.v1.WorkResponse\x12A\n" +
-	"\bSendWork\x12\x1b.fanfold.v1.SendWorkRequest\x1a\x18.fanfold.v1.WorkResponse\x12F\n" +
+	"\bSendWork\x12\x1b.fanfold.v1.SendWorkRequest\x1a\x18.fanfold.v1.WorkResponse\x12?\n" +
+	"\x06Upload\x12\x19.fanfold.v1.UploadRequest\x1a\x1a.fanfold.v1.UploadResponse\x12F\n" +
 	"\bPollJobs\x12\x1b.fanfold.v1.PollJobsRequest\x1a\x1d.fanfold.v1.AwaitJobsResponse\x12N\n" +
 	"\vListWorkers\x12\x1e.fanfold.v1.ListWorkersRequest\x1a\x1f.fanfold.v1.ListWorkersResponse\x12K\n" +
 	"\n" +
@@ -6395,7 +6620,7 @@ func file_v1_fanfold_proto_rawDescGZIP() []byte {
 	return file_v1_fanfold_proto_rawDescData
 }
 
-var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
+var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_v1_fanfold_proto_goTypes = []any{
 	(*SubmitJobsRequest)(nil),          // 0: fanfold.v1.SubmitJobsRequest
 	(*SubmitJobsResponse)(nil),         // 1: fanfold.v1.SubmitJobsResponse
@@ -6435,572 +6660,582 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*ReadValueResponse)(nil),          // 35: fanfold.v1.ReadValueResponse
 	(*Task)(nil),                       // 36: fanfold.v1.Task
 	(*WorkRequest)(nil),                // 37: fanfold.v1.WorkRequest
-	(*PollWorkRequest)(nil),            // 38: fanfold.v1.PollWorkRequest
-	(*SendWorkRequest)(nil),            // 39: fanfold.v1.SendWorkRequest
-	(*TaskLog)(nil),                    // 40: fanfold.v1.TaskLog
-	(*Hello)(nil),                      // 41: fanfold.v1.Hello
-	(*AppendCount)(nil),                // 42: fanfold.v1.AppendCount
-	(*QueueSlots)(nil),                 // 43: fanfold.v1.QueueSlots
-	(*TaskKind)(nil),                   // 44: fanfold.v1.TaskKind
-	(*Report)(nil),                     // 45: fanfold.v1.Report
-	(*Failure)(nil),                    // 46: fanfold.v1.Failure
-	(*WorkResponse)(nil),               // 47: fanfold.v1.WorkResponse
-	(*Welcome)(nil),                    // 48: fanfold.v1.Welcome
-	(*Assignment)(nil),                 // 49: fanfold.v1.Assignment
-	(*Ack)(nil),                        // 50: fanfold.v1.Ack
-	(*Revoke)(nil),                     // 51: fanfold.v1.Revoke
-	(*JournalWrite)(nil),               // 52: fanfold.v1.JournalWrite
-	(*JournalRecord)(nil),              // 53: fanfold.v1.JournalRecord
-	(*JournalRef)(nil),                 // 54: fanfold.v1.JournalRef
-	(*ListWorkersRequest)(nil),         // 55: fanfold.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),        // 56: fanfold.v1.ListWorkersResponse
-	(*Worker)(nil),                     // 57: fanfold.v1.Worker
-	(*ListQueuesRequest)(nil),          // 58: fanfold.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),         // 59: fanfold.v1.ListQueuesResponse
-	nil,                                // 60: fanfold.v1.JobStatus.HeadersEntry
-	nil,                                // 61: fanfold.v1.JobStatus.AttributesEntry
-	nil,                                // 62: fanfold.v1.Hello.LabelsEntry
-	nil,                                // 63: fanfold.v1.Assignment.HeadersEntry
-	nil,                                // 64: fanfold.v1.Assignment.StepUndoneEntry
-	nil,                                // 65: fanfold.v1.Worker.LabelsEntry
-	(*Job)(nil),                        // 66: fanfold.v1.Job
-	(*ErrorInfo)(nil),                  // 67: fanfold.v1.ErrorInfo
-	(*TaskError)(nil),                  // 68: fanfold.v1.TaskError
-	(Consistency)(0),                   // 69: fanfold.v1.Consistency
-	(*UniqueStatus)(nil),               // 70: fanfold.v1.UniqueStatus
-	(*PauseStatus)(nil),                // 71: fanfold.v1.PauseStatus
-	(*Activity)(nil),                   // 72: fanfold.v1.Activity
-	(*Progress)(nil),                   // 73: fanfold.v1.Progress
-	(*Fence)(nil),                      // 74: fanfold.v1.Fence
-	(*ListShownResponse)(nil),          // 75: fanfold.v1.ListShownResponse
-	(*Answers)(nil),                    // 76: fanfold.v1.Answers
-	(*LogLine)(nil),                    // 77: fanfold.v1.LogLine
-	(*Value)(nil),                      // 78: fanfold.v1.Value
-	(*JournalStep)(nil),                // 79: fanfold.v1.JournalStep
-	(*JournalExcerpt)(nil),             // 80: fanfold.v1.JournalExcerpt
-	(*JournalCase)(nil),                // 81: fanfold.v1.JournalCase
-	(*JobOptions)(nil),                 // 82: fanfold.v1.JobOptions
-	(*RunningTask)(nil),                // 83: fanfold.v1.RunningTask
-	(*Queue)(nil),                      // 84: fanfold.v1.Queue
-	(*ListJobsRequest)(nil),            // 85: fanfold.v1.ListJobsRequest
-	(*CountJobsRequest)(nil),           // 86: fanfold.v1.CountJobsRequest
-	(*ListRetriesRequest)(nil),         // 87: fanfold.v1.ListRetriesRequest
-	(*GetHistoryRequest)(nil),          // 88: fanfold.v1.GetHistoryRequest
-	(*ListProblemsRequest)(nil),        // 89: fanfold.v1.ListProblemsRequest
-	(*RetryJobWithInputRequest)(nil),   // 90: fanfold.v1.RetryJobWithInputRequest
-	(*RetryNowRequest)(nil),            // 91: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 92: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 93: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 94: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 95: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 96: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 97: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 98: fanfold.v1.RollJobsRequest
-	(*AnnounceWorkflowsRequest)(nil),   // 99: fanfold.v1.AnnounceWorkflowsRequest
-	(*ListWorkflowsRequest)(nil),       // 100: fanfold.v1.ListWorkflowsRequest
-	(*GetWorkflowRequest)(nil),         // 101: fanfold.v1.GetWorkflowRequest
-	(*DescribeSignalRequest)(nil),      // 102: fanfold.v1.DescribeSignalRequest
-	(*DeleteWorkflowRequest)(nil),      // 103: fanfold.v1.DeleteWorkflowRequest
-	(*ListVersionsRequest)(nil),        // 104: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 105: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 106: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 107: fanfold.v1.CreateLinkRequest
-	(*ClusterStatusRequest)(nil),       // 108: fanfold.v1.ClusterStatusRequest
-	(*AddNodeRequest)(nil),             // 109: fanfold.v1.AddNodeRequest
-	(*RemoveNodeRequest)(nil),          // 110: fanfold.v1.RemoveNodeRequest
-	(*TransferLeadershipRequest)(nil),  // 111: fanfold.v1.TransferLeadershipRequest
-	(*FinishUpgradeRequest)(nil),       // 112: fanfold.v1.FinishUpgradeRequest
-	(*ResumeClusterRequest)(nil),       // 113: fanfold.v1.ResumeClusterRequest
-	(*HashStateRequest)(nil),           // 114: fanfold.v1.HashStateRequest
-	(*NodeHashRequest)(nil),            // 115: fanfold.v1.NodeHashRequest
-	(*GetQueueRequest)(nil),            // 116: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 117: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 118: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 119: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 120: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 121: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 122: fanfold.v1.PurgeQueueRequest
-	(*DeleteQueueRequest)(nil),         // 123: fanfold.v1.DeleteQueueRequest
-	(*ListLimitsRequest)(nil),          // 124: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 125: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 126: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 127: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 128: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 129: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 130: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 131: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 132: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 133: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 134: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 135: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 136: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 137: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 138: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 139: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 140: fanfold.v1.ListDeadGroupsRequest
-	(*StopRedriveRequest)(nil),         // 141: fanfold.v1.StopRedriveRequest
-	(*StartBulkRequest)(nil),           // 142: fanfold.v1.StartBulkRequest
-	(*PreviewBulkRequest)(nil),         // 143: fanfold.v1.PreviewBulkRequest
-	(*ListBulksRequest)(nil),           // 144: fanfold.v1.ListBulksRequest
-	(*DiscardJobRequest)(nil),          // 145: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 146: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 147: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 148: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 149: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 150: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 151: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 152: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 153: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 154: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 155: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 156: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 157: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 158: fanfold.v1.ReplayDeliveryRequest
-	(*RetryDeliveriesNowRequest)(nil),  // 159: fanfold.v1.RetryDeliveriesNowRequest
-	(*SaveTaskRequest)(nil),            // 160: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 161: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 162: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 163: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 164: fanfold.v1.ListSavedRequest
-	(*ListJournalRequest)(nil),         // 165: fanfold.v1.ListJournalRequest
-	(*ListLogsRequest)(nil),            // 166: fanfold.v1.ListLogsRequest
-	(*AppendStreamRequest)(nil),        // 167: fanfold.v1.AppendStreamRequest
-	(*ReadStreamRequest)(nil),          // 168: fanfold.v1.ReadStreamRequest
-	(*ExplainTaskRequest)(nil),         // 169: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 170: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 171: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 172: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 173: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 174: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 175: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 176: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 177: fanfold.v1.DeleteNamespaceRequest
-	(*PurgeRepliesRequest)(nil),        // 178: fanfold.v1.PurgeRepliesRequest
-	(*CountJobsResponse)(nil),          // 179: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 180: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 181: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 182: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 183: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 184: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 185: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 186: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 187: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 188: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 189: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 190: fanfold.v1.RollJobsResponse
-	(*AnnounceWorkflowsResponse)(nil),  // 191: fanfold.v1.AnnounceWorkflowsResponse
-	(*ListWorkflowsResponse)(nil),      // 192: fanfold.v1.ListWorkflowsResponse
-	(*GetWorkflowResponse)(nil),        // 193: fanfold.v1.GetWorkflowResponse
-	(*DescribeSignalResponse)(nil),     // 194: fanfold.v1.DescribeSignalResponse
-	(*DeleteWorkflowResponse)(nil),     // 195: fanfold.v1.DeleteWorkflowResponse
-	(*ListVersionsResponse)(nil),       // 196: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 197: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 198: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 199: fanfold.v1.CreateLinkResponse
-	(*ClusterStatusResponse)(nil),      // 200: fanfold.v1.ClusterStatusResponse
-	(*AddNodeResponse)(nil),            // 201: fanfold.v1.AddNodeResponse
-	(*RemoveNodeResponse)(nil),         // 202: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipResponse)(nil), // 203: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeResponse)(nil),      // 204: fanfold.v1.FinishUpgradeResponse
-	(*ResumeClusterResponse)(nil),      // 205: fanfold.v1.ResumeClusterResponse
-	(*HashStateResponse)(nil),          // 206: fanfold.v1.HashStateResponse
-	(*NodeHashResponse)(nil),           // 207: fanfold.v1.NodeHashResponse
-	(*GetQueueResponse)(nil),           // 208: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 209: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 210: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 211: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 212: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 213: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 214: fanfold.v1.PurgeQueueResponse
-	(*DeleteQueueResponse)(nil),        // 215: fanfold.v1.DeleteQueueResponse
-	(*ListLimitsResponse)(nil),         // 216: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 217: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 218: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 219: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 220: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 221: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 222: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 223: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 224: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 225: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 226: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 227: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 228: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 229: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 230: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 231: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 232: fanfold.v1.ListDeadGroupsResponse
-	(*StopRedriveResponse)(nil),        // 233: fanfold.v1.StopRedriveResponse
-	(*StartBulkResponse)(nil),          // 234: fanfold.v1.StartBulkResponse
-	(*PreviewBulkResponse)(nil),        // 235: fanfold.v1.PreviewBulkResponse
-	(*ListBulksResponse)(nil),          // 236: fanfold.v1.ListBulksResponse
-	(*DiscardJobResponse)(nil),         // 237: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 238: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 239: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 240: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 241: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 242: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 243: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 244: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 245: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 246: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 247: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 248: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 249: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 250: fanfold.v1.ReplayDeliveryResponse
-	(*RetryDeliveriesNowResponse)(nil), // 251: fanfold.v1.RetryDeliveriesNowResponse
-	(*SaveTaskResponse)(nil),           // 252: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 253: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 254: fanfold.v1.KnownJobsResponse
-	(*ListSavedResponse)(nil),          // 255: fanfold.v1.ListSavedResponse
-	(*ListJournalResponse)(nil),        // 256: fanfold.v1.ListJournalResponse
-	(*ListLogsResponse)(nil),           // 257: fanfold.v1.ListLogsResponse
-	(*AppendStreamResponse)(nil),       // 258: fanfold.v1.AppendStreamResponse
-	(*ReadStreamResponse)(nil),         // 259: fanfold.v1.ReadStreamResponse
-	(*ExplainTaskResponse)(nil),        // 260: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 261: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 262: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 263: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 264: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 265: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 266: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 267: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 268: fanfold.v1.DeleteNamespaceResponse
-	(*PurgeRepliesResponse)(nil),       // 269: fanfold.v1.PurgeRepliesResponse
+	(*Finished)(nil),                   // 38: fanfold.v1.Finished
+	(*UploadRequest)(nil),              // 39: fanfold.v1.UploadRequest
+	(*UploadResponse)(nil),             // 40: fanfold.v1.UploadResponse
+	(*PollWorkRequest)(nil),            // 41: fanfold.v1.PollWorkRequest
+	(*SendWorkRequest)(nil),            // 42: fanfold.v1.SendWorkRequest
+	(*TaskLog)(nil),                    // 43: fanfold.v1.TaskLog
+	(*Hello)(nil),                      // 44: fanfold.v1.Hello
+	(*AppendCount)(nil),                // 45: fanfold.v1.AppendCount
+	(*QueueSlots)(nil),                 // 46: fanfold.v1.QueueSlots
+	(*TaskKind)(nil),                   // 47: fanfold.v1.TaskKind
+	(*Report)(nil),                     // 48: fanfold.v1.Report
+	(*Failure)(nil),                    // 49: fanfold.v1.Failure
+	(*WorkResponse)(nil),               // 50: fanfold.v1.WorkResponse
+	(*Welcome)(nil),                    // 51: fanfold.v1.Welcome
+	(*Assignment)(nil),                 // 52: fanfold.v1.Assignment
+	(*Ack)(nil),                        // 53: fanfold.v1.Ack
+	(*Revoke)(nil),                     // 54: fanfold.v1.Revoke
+	(*JournalWrite)(nil),               // 55: fanfold.v1.JournalWrite
+	(*JournalRecord)(nil),              // 56: fanfold.v1.JournalRecord
+	(*JournalRef)(nil),                 // 57: fanfold.v1.JournalRef
+	(*ListWorkersRequest)(nil),         // 58: fanfold.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),        // 59: fanfold.v1.ListWorkersResponse
+	(*Worker)(nil),                     // 60: fanfold.v1.Worker
+	(*ListQueuesRequest)(nil),          // 61: fanfold.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),         // 62: fanfold.v1.ListQueuesResponse
+	nil,                                // 63: fanfold.v1.JobStatus.HeadersEntry
+	nil,                                // 64: fanfold.v1.JobStatus.AttributesEntry
+	nil,                                // 65: fanfold.v1.Hello.LabelsEntry
+	nil,                                // 66: fanfold.v1.Assignment.HeadersEntry
+	nil,                                // 67: fanfold.v1.Assignment.StepUndoneEntry
+	nil,                                // 68: fanfold.v1.Worker.LabelsEntry
+	(*Job)(nil),                        // 69: fanfold.v1.Job
+	(*ErrorInfo)(nil),                  // 70: fanfold.v1.ErrorInfo
+	(*TaskError)(nil),                  // 71: fanfold.v1.TaskError
+	(Consistency)(0),                   // 72: fanfold.v1.Consistency
+	(*UniqueStatus)(nil),               // 73: fanfold.v1.UniqueStatus
+	(*PauseStatus)(nil),                // 74: fanfold.v1.PauseStatus
+	(*Activity)(nil),                   // 75: fanfold.v1.Activity
+	(*Progress)(nil),                   // 76: fanfold.v1.Progress
+	(*Fence)(nil),                      // 77: fanfold.v1.Fence
+	(*ListShownResponse)(nil),          // 78: fanfold.v1.ListShownResponse
+	(*Answers)(nil),                    // 79: fanfold.v1.Answers
+	(*Blob)(nil),                       // 80: fanfold.v1.Blob
+	(*LogLine)(nil),                    // 81: fanfold.v1.LogLine
+	(*Value)(nil),                      // 82: fanfold.v1.Value
+	(*JournalStep)(nil),                // 83: fanfold.v1.JournalStep
+	(*JournalExcerpt)(nil),             // 84: fanfold.v1.JournalExcerpt
+	(*JournalCase)(nil),                // 85: fanfold.v1.JournalCase
+	(*JobOptions)(nil),                 // 86: fanfold.v1.JobOptions
+	(*RunningTask)(nil),                // 87: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 88: fanfold.v1.Queue
+	(*ListJobsRequest)(nil),            // 89: fanfold.v1.ListJobsRequest
+	(*CountJobsRequest)(nil),           // 90: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 91: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 92: fanfold.v1.GetHistoryRequest
+	(*ListProblemsRequest)(nil),        // 93: fanfold.v1.ListProblemsRequest
+	(*RetryJobWithInputRequest)(nil),   // 94: fanfold.v1.RetryJobWithInputRequest
+	(*RetryNowRequest)(nil),            // 95: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 96: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 97: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 98: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 99: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 100: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 101: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 102: fanfold.v1.RollJobsRequest
+	(*AnnounceWorkflowsRequest)(nil),   // 103: fanfold.v1.AnnounceWorkflowsRequest
+	(*ListWorkflowsRequest)(nil),       // 104: fanfold.v1.ListWorkflowsRequest
+	(*GetWorkflowRequest)(nil),         // 105: fanfold.v1.GetWorkflowRequest
+	(*DescribeSignalRequest)(nil),      // 106: fanfold.v1.DescribeSignalRequest
+	(*DeleteWorkflowRequest)(nil),      // 107: fanfold.v1.DeleteWorkflowRequest
+	(*ListVersionsRequest)(nil),        // 108: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 109: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 110: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 111: fanfold.v1.CreateLinkRequest
+	(*ClusterStatusRequest)(nil),       // 112: fanfold.v1.ClusterStatusRequest
+	(*AddNodeRequest)(nil),             // 113: fanfold.v1.AddNodeRequest
+	(*RemoveNodeRequest)(nil),          // 114: fanfold.v1.RemoveNodeRequest
+	(*TransferLeadershipRequest)(nil),  // 115: fanfold.v1.TransferLeadershipRequest
+	(*FinishUpgradeRequest)(nil),       // 116: fanfold.v1.FinishUpgradeRequest
+	(*ResumeClusterRequest)(nil),       // 117: fanfold.v1.ResumeClusterRequest
+	(*HashStateRequest)(nil),           // 118: fanfold.v1.HashStateRequest
+	(*NodeHashRequest)(nil),            // 119: fanfold.v1.NodeHashRequest
+	(*GetQueueRequest)(nil),            // 120: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 121: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 122: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 123: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 124: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 125: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 126: fanfold.v1.PurgeQueueRequest
+	(*DeleteQueueRequest)(nil),         // 127: fanfold.v1.DeleteQueueRequest
+	(*ListLimitsRequest)(nil),          // 128: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 129: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 130: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 131: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 132: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 133: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 134: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 135: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 136: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 137: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 138: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 139: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 140: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 141: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 142: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 143: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 144: fanfold.v1.ListDeadGroupsRequest
+	(*StopRedriveRequest)(nil),         // 145: fanfold.v1.StopRedriveRequest
+	(*StartBulkRequest)(nil),           // 146: fanfold.v1.StartBulkRequest
+	(*PreviewBulkRequest)(nil),         // 147: fanfold.v1.PreviewBulkRequest
+	(*ListBulksRequest)(nil),           // 148: fanfold.v1.ListBulksRequest
+	(*DiscardJobRequest)(nil),          // 149: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 150: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 151: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 152: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 153: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 154: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 155: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 156: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 157: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 158: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 159: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 160: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 161: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 162: fanfold.v1.ReplayDeliveryRequest
+	(*RetryDeliveriesNowRequest)(nil),  // 163: fanfold.v1.RetryDeliveriesNowRequest
+	(*SaveTaskRequest)(nil),            // 164: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 165: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 166: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 167: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 168: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 169: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 170: fanfold.v1.ListLogsRequest
+	(*AppendStreamRequest)(nil),        // 171: fanfold.v1.AppendStreamRequest
+	(*ReadStreamRequest)(nil),          // 172: fanfold.v1.ReadStreamRequest
+	(*ExplainTaskRequest)(nil),         // 173: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 174: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 175: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 176: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 177: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 178: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 179: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 180: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 181: fanfold.v1.DeleteNamespaceRequest
+	(*PurgeRepliesRequest)(nil),        // 182: fanfold.v1.PurgeRepliesRequest
+	(*CountJobsResponse)(nil),          // 183: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 184: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 185: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 186: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 187: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 188: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 189: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 190: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 191: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 192: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 193: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 194: fanfold.v1.RollJobsResponse
+	(*AnnounceWorkflowsResponse)(nil),  // 195: fanfold.v1.AnnounceWorkflowsResponse
+	(*ListWorkflowsResponse)(nil),      // 196: fanfold.v1.ListWorkflowsResponse
+	(*GetWorkflowResponse)(nil),        // 197: fanfold.v1.GetWorkflowResponse
+	(*DescribeSignalResponse)(nil),     // 198: fanfold.v1.DescribeSignalResponse
+	(*DeleteWorkflowResponse)(nil),     // 199: fanfold.v1.DeleteWorkflowResponse
+	(*ListVersionsResponse)(nil),       // 200: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 201: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 202: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 203: fanfold.v1.CreateLinkResponse
+	(*ClusterStatusResponse)(nil),      // 204: fanfold.v1.ClusterStatusResponse
+	(*AddNodeResponse)(nil),            // 205: fanfold.v1.AddNodeResponse
+	(*RemoveNodeResponse)(nil),         // 206: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipResponse)(nil), // 207: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeResponse)(nil),      // 208: fanfold.v1.FinishUpgradeResponse
+	(*ResumeClusterResponse)(nil),      // 209: fanfold.v1.ResumeClusterResponse
+	(*HashStateResponse)(nil),          // 210: fanfold.v1.HashStateResponse
+	(*NodeHashResponse)(nil),           // 211: fanfold.v1.NodeHashResponse
+	(*GetQueueResponse)(nil),           // 212: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 213: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 214: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 215: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 216: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 217: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 218: fanfold.v1.PurgeQueueResponse
+	(*DeleteQueueResponse)(nil),        // 219: fanfold.v1.DeleteQueueResponse
+	(*ListLimitsResponse)(nil),         // 220: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 221: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 222: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 223: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 224: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 225: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 226: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 227: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 228: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 229: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 230: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 231: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 232: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 233: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 234: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 235: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 236: fanfold.v1.ListDeadGroupsResponse
+	(*StopRedriveResponse)(nil),        // 237: fanfold.v1.StopRedriveResponse
+	(*StartBulkResponse)(nil),          // 238: fanfold.v1.StartBulkResponse
+	(*PreviewBulkResponse)(nil),        // 239: fanfold.v1.PreviewBulkResponse
+	(*ListBulksResponse)(nil),          // 240: fanfold.v1.ListBulksResponse
+	(*DiscardJobResponse)(nil),         // 241: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 242: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 243: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 244: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 245: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 246: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 247: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 248: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 249: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 250: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 251: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 252: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 253: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 254: fanfold.v1.ReplayDeliveryResponse
+	(*RetryDeliveriesNowResponse)(nil), // 255: fanfold.v1.RetryDeliveriesNowResponse
+	(*SaveTaskResponse)(nil),           // 256: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 257: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 258: fanfold.v1.KnownJobsResponse
+	(*ListSavedResponse)(nil),          // 259: fanfold.v1.ListSavedResponse
+	(*ListJournalResponse)(nil),        // 260: fanfold.v1.ListJournalResponse
+	(*ListLogsResponse)(nil),           // 261: fanfold.v1.ListLogsResponse
+	(*AppendStreamResponse)(nil),       // 262: fanfold.v1.AppendStreamResponse
+	(*ReadStreamResponse)(nil),         // 263: fanfold.v1.ReadStreamResponse
+	(*ExplainTaskResponse)(nil),        // 264: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 265: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 266: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 267: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 268: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 269: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 270: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 271: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 272: fanfold.v1.DeleteNamespaceResponse
+	(*PurgeRepliesResponse)(nil),       // 273: fanfold.v1.PurgeRepliesResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
-	66,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
+	69,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
 	2,   // 1: fanfold.v1.SubmitJobsResponse.results:type_name -> fanfold.v1.SubmitResult
-	67,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
+	70,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
 	6,   // 3: fanfold.v1.AwaitJobsResponse.results:type_name -> fanfold.v1.JobResult
-	68,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
+	71,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
 	14,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
-	67,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
-	68,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
-	68,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
-	69,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
+	70,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
+	71,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
+	71,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
+	72,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
 	12,  // 10: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
 	6,   // 11: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
-	70,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
-	68,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
+	73,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
+	71,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
 	15,  // 14: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
-	60,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
+	63,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
 	14,  // 16: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
-	71,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
-	61,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
-	72,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
+	74,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
+	64,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
+	75,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
 	13,  // 20: fanfold.v1.JobStatus.not_compensated:type_name -> fanfold.v1.UncompensatedTask
-	68,  // 21: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	73,  // 22: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	74,  // 23: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	71,  // 21: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
+	76,  // 22: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	77,  // 23: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
 	12,  // 24: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	69,  // 25: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	72,  // 25: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
 	21,  // 26: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
-	68,  // 27: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	73,  // 28: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	74,  // 29: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	71,  // 27: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
+	76,  // 28: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	77,  // 29: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
 	12,  // 30: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
-	75,  // 31: fanfold.v1.WatchJobResponse.view:type_name -> fanfold.v1.ListShownResponse
-	76,  // 32: fanfold.v1.RetryJobRequest.answers:type_name -> fanfold.v1.Answers
+	78,  // 31: fanfold.v1.WatchJobResponse.view:type_name -> fanfold.v1.ListShownResponse
+	79,  // 32: fanfold.v1.RetryJobRequest.answers:type_name -> fanfold.v1.Answers
 	36,  // 33: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
-	54,  // 34: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
-	69,  // 35: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
-	41,  // 36: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
-	45,  // 37: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	73,  // 38: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
-	43,  // 39: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
-	40,  // 40: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
-	52,  // 41: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
-	43,  // 42: fanfold.v1.WorkRequest.slots:type_name -> fanfold.v1.QueueSlots
-	41,  // 43: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	74,  // 44: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
-	37,  // 45: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	74,  // 46: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	74,  // 47: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
-	74,  // 48: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
-	36,  // 49: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	77,  // 50: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	74,  // 51: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
-	43,  // 52: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
-	44,  // 53: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	62,  // 54: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	42,  // 55: fanfold.v1.Hello.appends:type_name -> fanfold.v1.AppendCount
-	74,  // 56: fanfold.v1.AppendCount.fence:type_name -> fanfold.v1.Fence
-	36,  // 57: fanfold.v1.AppendCount.task:type_name -> fanfold.v1.Task
-	74,  // 58: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
-	36,  // 59: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	78,  // 60: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
-	46,  // 61: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
-	7,   // 62: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
-	79,  // 63: fanfold.v1.Report.begun:type_name -> fanfold.v1.JournalStep
-	68,  // 64: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
-	53,  // 65: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
-	48,  // 66: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
-	49,  // 67: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
-	50,  // 68: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
-	51,  // 69: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	74,  // 70: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	74,  // 71: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
-	36,  // 72: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	63,  // 73: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
-	6,   // 74: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
-	80,  // 75: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
-	64,  // 76: fanfold.v1.Assignment.step_undone:type_name -> fanfold.v1.Assignment.StepUndoneEntry
-	74,  // 77: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	74,  // 78: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	74,  // 79: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
-	36,  // 80: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
-	53,  // 81: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
-	7,   // 82: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
-	78,  // 83: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
-	81,  // 84: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
-	78,  // 85: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
-	68,  // 86: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
-	82,  // 87: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
-	81,  // 88: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
-	69,  // 89: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
-	57,  // 90: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
-	43,  // 91: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
-	43,  // 92: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
-	44,  // 93: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	65,  // 94: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
-	43,  // 95: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	83,  // 96: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	69,  // 97: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	84,  // 98: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	0,   // 99: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 100: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 101: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	10,  // 102: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	16,  // 103: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
-	85,  // 104: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	86,  // 105: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	87,  // 106: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	88,  // 107: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	89,  // 108: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
-	19,  // 109: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	22,  // 110: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	24,  // 111: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	26,  // 112: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	90,  // 113: fanfold.v1.Fanfold.RetryJobWithInput:input_type -> fanfold.v1.RetryJobWithInputRequest
-	91,  // 114: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	28,  // 115: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	92,  // 116: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	93,  // 117: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	94,  // 118: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	95,  // 119: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	96,  // 120: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	97,  // 121: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	98,  // 122: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	99,  // 123: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
-	100, // 124: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
-	101, // 125: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
-	102, // 126: fanfold.v1.Fanfold.DescribeSignal:input_type -> fanfold.v1.DescribeSignalRequest
-	103, // 127: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
-	104, // 128: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	105, // 129: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	106, // 130: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	8,   // 131: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	107, // 132: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	30,  // 133: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	32,  // 134: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	34,  // 135: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	37,  // 136: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	38,  // 137: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	39,  // 138: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 139: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	55,  // 140: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	58,  // 141: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	108, // 142: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	109, // 143: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	110, // 144: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	111, // 145: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	112, // 146: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	113, // 147: fanfold.v1.Fanfold.ResumeCluster:input_type -> fanfold.v1.ResumeClusterRequest
-	114, // 148: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	115, // 149: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	116, // 150: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	117, // 151: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	118, // 152: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	119, // 153: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	120, // 154: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	121, // 155: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	122, // 156: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	123, // 157: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
-	124, // 158: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	125, // 159: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	126, // 160: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	127, // 161: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	128, // 162: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	129, // 163: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	130, // 164: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	131, // 165: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	132, // 166: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	133, // 167: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	134, // 168: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	135, // 169: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	136, // 170: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	137, // 171: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	138, // 172: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	139, // 173: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	140, // 174: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	141, // 175: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	142, // 176: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
-	143, // 177: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
-	144, // 178: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
-	145, // 179: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	146, // 180: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	147, // 181: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	148, // 182: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	149, // 183: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	150, // 184: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	151, // 185: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	152, // 186: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	153, // 187: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	154, // 188: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	155, // 189: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	156, // 190: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	157, // 191: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	158, // 192: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	159, // 193: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
-	160, // 194: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	161, // 195: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	162, // 196: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	163, // 197: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	164, // 198: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	165, // 199: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	166, // 200: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	167, // 201: fanfold.v1.Fanfold.AppendStream:input_type -> fanfold.v1.AppendStreamRequest
-	168, // 202: fanfold.v1.Fanfold.ReadStream:input_type -> fanfold.v1.ReadStreamRequest
-	169, // 203: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	170, // 204: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	171, // 205: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	172, // 206: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	173, // 207: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	174, // 208: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	175, // 209: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	176, // 210: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	177, // 211: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	178, // 212: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
-	1,   // 213: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 214: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 215: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	11,  // 216: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	17,  // 217: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
-	18,  // 218: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	179, // 219: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	180, // 220: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	181, // 221: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	182, // 222: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	20,  // 223: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	23,  // 224: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	25,  // 225: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	27,  // 226: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	27,  // 227: fanfold.v1.Fanfold.RetryJobWithInput:output_type -> fanfold.v1.RetryJobResponse
-	183, // 228: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	29,  // 229: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	184, // 230: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	185, // 231: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	186, // 232: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	187, // 233: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	188, // 234: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	189, // 235: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	190, // 236: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	191, // 237: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
-	192, // 238: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
-	193, // 239: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
-	194, // 240: fanfold.v1.Fanfold.DescribeSignal:output_type -> fanfold.v1.DescribeSignalResponse
-	195, // 241: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
-	196, // 242: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	197, // 243: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	198, // 244: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	9,   // 245: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	199, // 246: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	31,  // 247: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	33,  // 248: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	35,  // 249: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	47,  // 250: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	47,  // 251: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	47,  // 252: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 253: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	56,  // 254: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	59,  // 255: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	200, // 256: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	201, // 257: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	202, // 258: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	203, // 259: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	204, // 260: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	205, // 261: fanfold.v1.Fanfold.ResumeCluster:output_type -> fanfold.v1.ResumeClusterResponse
-	206, // 262: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	207, // 263: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	208, // 264: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	209, // 265: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	210, // 266: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	211, // 267: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	212, // 268: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	213, // 269: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	214, // 270: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	215, // 271: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
-	216, // 272: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	217, // 273: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	218, // 274: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	219, // 275: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	220, // 276: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	221, // 277: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	222, // 278: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	223, // 279: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	224, // 280: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	225, // 281: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	226, // 282: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	227, // 283: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	228, // 284: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	229, // 285: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	230, // 286: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	231, // 287: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	232, // 288: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	233, // 289: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	234, // 290: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
-	235, // 291: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
-	236, // 292: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
-	237, // 293: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	238, // 294: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	239, // 295: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	240, // 296: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	241, // 297: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	242, // 298: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	243, // 299: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	244, // 300: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	245, // 301: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	246, // 302: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	247, // 303: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	248, // 304: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	249, // 305: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	250, // 306: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	251, // 307: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
-	252, // 308: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	253, // 309: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	254, // 310: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	75,  // 311: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	255, // 312: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	256, // 313: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	257, // 314: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	258, // 315: fanfold.v1.Fanfold.AppendStream:output_type -> fanfold.v1.AppendStreamResponse
-	259, // 316: fanfold.v1.Fanfold.ReadStream:output_type -> fanfold.v1.ReadStreamResponse
-	260, // 317: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	261, // 318: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	262, // 319: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	263, // 320: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	264, // 321: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	265, // 322: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	266, // 323: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	267, // 324: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	268, // 325: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	269, // 326: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
-	213, // [213:327] is the sub-list for method output_type
-	99,  // [99:213] is the sub-list for method input_type
-	99,  // [99:99] is the sub-list for extension type_name
-	99,  // [99:99] is the sub-list for extension extendee
-	0,   // [0:99] is the sub-list for field type_name
+	57,  // 34: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
+	72,  // 35: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	44,  // 36: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
+	48,  // 37: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
+	76,  // 38: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	46,  // 39: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
+	43,  // 40: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
+	55,  // 41: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
+	46,  // 42: fanfold.v1.WorkRequest.slots:type_name -> fanfold.v1.QueueSlots
+	38,  // 43: fanfold.v1.WorkRequest.finished:type_name -> fanfold.v1.Finished
+	77,  // 44: fanfold.v1.Finished.fence:type_name -> fanfold.v1.Fence
+	36,  // 45: fanfold.v1.Finished.task:type_name -> fanfold.v1.Task
+	80,  // 46: fanfold.v1.UploadResponse.blob:type_name -> fanfold.v1.Blob
+	44,  // 47: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
+	77,  // 48: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	37,  // 49: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
+	77,  // 50: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	77,  // 51: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
+	77,  // 52: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	36,  // 53: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
+	81,  // 54: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	77,  // 55: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	46,  // 56: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
+	47,  // 57: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
+	65,  // 58: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	45,  // 59: fanfold.v1.Hello.appends:type_name -> fanfold.v1.AppendCount
+	77,  // 60: fanfold.v1.AppendCount.fence:type_name -> fanfold.v1.Fence
+	36,  // 61: fanfold.v1.AppendCount.task:type_name -> fanfold.v1.Task
+	77,  // 62: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	36,  // 63: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
+	82,  // 64: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	49,  // 65: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
+	7,   // 66: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
+	83,  // 67: fanfold.v1.Report.begun:type_name -> fanfold.v1.JournalStep
+	71,  // 68: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
+	56,  // 69: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
+	51,  // 70: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
+	52,  // 71: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
+	53,  // 72: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
+	54,  // 73: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
+	77,  // 74: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	77,  // 75: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	36,  // 76: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
+	66,  // 77: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	6,   // 78: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
+	84,  // 79: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
+	67,  // 80: fanfold.v1.Assignment.step_undone:type_name -> fanfold.v1.Assignment.StepUndoneEntry
+	77,  // 81: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	77,  // 82: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	77,  // 83: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
+	36,  // 84: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
+	56,  // 85: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
+	7,   // 86: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
+	82,  // 87: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
+	85,  // 88: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
+	82,  // 89: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
+	71,  // 90: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
+	86,  // 91: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
+	85,  // 92: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
+	72,  // 93: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	60,  // 94: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
+	46,  // 95: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
+	46,  // 96: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
+	47,  // 97: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
+	68,  // 98: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	46,  // 99: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
+	87,  // 100: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	72,  // 101: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	88,  // 102: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	0,   // 103: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 104: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 105: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	10,  // 106: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	16,  // 107: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
+	89,  // 108: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	90,  // 109: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	91,  // 110: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	92,  // 111: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	93,  // 112: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
+	19,  // 113: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	22,  // 114: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	24,  // 115: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	26,  // 116: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	94,  // 117: fanfold.v1.Fanfold.RetryJobWithInput:input_type -> fanfold.v1.RetryJobWithInputRequest
+	95,  // 118: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	28,  // 119: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	96,  // 120: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	97,  // 121: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	98,  // 122: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	99,  // 123: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	100, // 124: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	101, // 125: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	102, // 126: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	103, // 127: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
+	104, // 128: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
+	105, // 129: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
+	106, // 130: fanfold.v1.Fanfold.DescribeSignal:input_type -> fanfold.v1.DescribeSignalRequest
+	107, // 131: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
+	108, // 132: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	109, // 133: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	110, // 134: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	8,   // 135: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	111, // 136: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	30,  // 137: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	32,  // 138: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	34,  // 139: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	37,  // 140: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	41,  // 141: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	42,  // 142: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	39,  // 143: fanfold.v1.Fanfold.Upload:input_type -> fanfold.v1.UploadRequest
+	4,   // 144: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	58,  // 145: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	61,  // 146: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	112, // 147: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	113, // 148: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	114, // 149: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	115, // 150: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	116, // 151: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	117, // 152: fanfold.v1.Fanfold.ResumeCluster:input_type -> fanfold.v1.ResumeClusterRequest
+	118, // 153: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	119, // 154: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	120, // 155: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	121, // 156: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	122, // 157: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	123, // 158: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	124, // 159: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	125, // 160: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	126, // 161: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	127, // 162: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
+	128, // 163: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	129, // 164: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	130, // 165: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	131, // 166: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	132, // 167: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	133, // 168: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	134, // 169: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	135, // 170: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	136, // 171: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	137, // 172: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	138, // 173: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	139, // 174: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	140, // 175: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	141, // 176: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	142, // 177: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	143, // 178: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	144, // 179: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	145, // 180: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	146, // 181: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
+	147, // 182: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
+	148, // 183: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
+	149, // 184: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	150, // 185: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	151, // 186: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	152, // 187: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	153, // 188: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	154, // 189: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	155, // 190: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	156, // 191: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	157, // 192: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	158, // 193: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	159, // 194: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	160, // 195: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	161, // 196: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	162, // 197: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	163, // 198: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
+	164, // 199: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	165, // 200: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	166, // 201: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	167, // 202: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	168, // 203: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	169, // 204: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	170, // 205: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	171, // 206: fanfold.v1.Fanfold.AppendStream:input_type -> fanfold.v1.AppendStreamRequest
+	172, // 207: fanfold.v1.Fanfold.ReadStream:input_type -> fanfold.v1.ReadStreamRequest
+	173, // 208: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	174, // 209: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	175, // 210: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	176, // 211: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	177, // 212: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	178, // 213: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	179, // 214: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	180, // 215: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	181, // 216: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	182, // 217: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
+	1,   // 218: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 219: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 220: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 221: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	17,  // 222: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
+	18,  // 223: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	183, // 224: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	184, // 225: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	185, // 226: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	186, // 227: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	20,  // 228: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	23,  // 229: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	25,  // 230: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	27,  // 231: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	27,  // 232: fanfold.v1.Fanfold.RetryJobWithInput:output_type -> fanfold.v1.RetryJobResponse
+	187, // 233: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	29,  // 234: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	188, // 235: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	189, // 236: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	190, // 237: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	191, // 238: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	192, // 239: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	193, // 240: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	194, // 241: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	195, // 242: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
+	196, // 243: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
+	197, // 244: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
+	198, // 245: fanfold.v1.Fanfold.DescribeSignal:output_type -> fanfold.v1.DescribeSignalResponse
+	199, // 246: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
+	200, // 247: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	201, // 248: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	202, // 249: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 250: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	203, // 251: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	31,  // 252: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	33,  // 253: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	35,  // 254: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	50,  // 255: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	50,  // 256: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	50,  // 257: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	40,  // 258: fanfold.v1.Fanfold.Upload:output_type -> fanfold.v1.UploadResponse
+	5,   // 259: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	59,  // 260: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	62,  // 261: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	204, // 262: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	205, // 263: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	206, // 264: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	207, // 265: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	208, // 266: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	209, // 267: fanfold.v1.Fanfold.ResumeCluster:output_type -> fanfold.v1.ResumeClusterResponse
+	210, // 268: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	211, // 269: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	212, // 270: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	213, // 271: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	214, // 272: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	215, // 273: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	216, // 274: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	217, // 275: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	218, // 276: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	219, // 277: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
+	220, // 278: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	221, // 279: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	222, // 280: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	223, // 281: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	224, // 282: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	225, // 283: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	226, // 284: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	227, // 285: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	228, // 286: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	229, // 287: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	230, // 288: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	231, // 289: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	232, // 290: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	233, // 291: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	234, // 292: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	235, // 293: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	236, // 294: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	237, // 295: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	238, // 296: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
+	239, // 297: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
+	240, // 298: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
+	241, // 299: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	242, // 300: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	243, // 301: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	244, // 302: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	245, // 303: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	246, // 304: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	247, // 305: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	248, // 306: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	249, // 307: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	250, // 308: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	251, // 309: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	252, // 310: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	253, // 311: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	254, // 312: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	255, // 313: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
+	256, // 314: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	257, // 315: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	258, // 316: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	78,  // 317: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	259, // 318: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	260, // 319: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	261, // 320: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	262, // 321: fanfold.v1.Fanfold.AppendStream:output_type -> fanfold.v1.AppendStreamResponse
+	263, // 322: fanfold.v1.Fanfold.ReadStream:output_type -> fanfold.v1.ReadStreamResponse
+	264, // 323: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	265, // 324: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	266, // 325: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	267, // 326: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	268, // 327: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	269, // 328: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	270, // 329: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	271, // 330: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	272, // 331: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	273, // 332: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
+	218, // [218:333] is the sub-list for method output_type
+	103, // [103:218] is the sub-list for method input_type
+	103, // [103:103] is the sub-list for extension type_name
+	103, // [103:103] is the sub-list for extension extendee
+	0,   // [0:103] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -7036,19 +7271,19 @@ func file_v1_fanfold_proto_init() {
 		(*ReadValueRequest_Graph)(nil),
 		(*ReadValueRequest_Journal)(nil),
 	}
-	file_v1_fanfold_proto_msgTypes[45].OneofWrappers = []any{
+	file_v1_fanfold_proto_msgTypes[48].OneofWrappers = []any{
 		(*Report_Result)(nil),
 		(*Report_Failure)(nil),
 		(*Report_Release)(nil),
 	}
-	file_v1_fanfold_proto_msgTypes[46].OneofWrappers = []any{}
+	file_v1_fanfold_proto_msgTypes[49].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_fanfold_proto_rawDesc), len(file_v1_fanfold_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   66,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -62,6 +62,10 @@ var Fields = NewTable(
 		Feature: "a worker that sends it has seen the version",
 	},
 	Row{
+		Fields: []string{"WorkRequest.finished"}, Since: 12, Before: Drop,
+		Feature: "finished attempts",
+	},
+	Row{
 		Fields: []string{"Failure.undecodable_input"}, Since: 12, Before: Pass,
 		Feature: "the error is permanent too",
 	},

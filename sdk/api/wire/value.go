@@ -14,6 +14,9 @@ const (
 	// MaxInline is the size of the largest value that is sent within a message. A larger one is
 	// uploaded as a blob, in chunks of this size.
 	MaxInline = 256 << 10
+	// MaxPiece is the size of the largest piece of a worker's upload. It passes the 1 MiB that stock
+	// proxies accept.
+	MaxPiece = 3 * MaxInline
 	// MaxValue is the size of the largest value.
 	MaxValue = 64 << 20
 )

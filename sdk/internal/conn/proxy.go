@@ -151,13 +151,17 @@ func (r *Router) Poll(ctx context.Context, base string, waits bool, request poll
 	return r.repeatTimeouts(ctx, base, waits, 0, request)
 }
 
-// SendWork is like Poll, for a worker's message of about size bytes.
-func (r *Router) SendWork(ctx context.Context, base string, size int, send func(context.Context) error) error {
+// SendWork is like Poll, for a worker's message of about size bytes. Each try gets extra time.
+func (r *Router) SendWork(
+	ctx context.Context, base string, size int, extra time.Duration, send func(context.Context) error,
+) error {
 	request := func(ctx context.Context, _ time.Duration) error { return send(ctx) }
-	return r.PastBodyLimit(size, func() error { return r.repeatTimeouts(ctx, base, false, size, request) })
+	return r.PastBodyLimit(size, func() error { return r.repeatTimeouts(ctx, base, false, extra, request) })
 }
 
-func (r *Router) repeatTimeouts(ctx context.Context, base string, waits bool, size int, request pollRequest) error {
+func (r *Router) repeatTimeouts(
+	ctx context.Context, base string, waits bool, extra time.Duration, request pollRequest,
+) error {
 	for n := range pollTries {
 		wait, limit := time.Duration(0), min(r.timeoutOfTry(base, n), askTimeout)
 		if waits {
@@ -168,28 +172,16 @@ func (r *Router) repeatTimeouts(ctx context.Context, base string, waits bool, si
 		} else if n%4 == 3 {
 			limit = TryTimeout
 		}
-		allowance, worthwhile := r.uplink.begin(size)
-		limit = max(limit, min(allowance, maxMessageAllowance))
-		limit += 2 * r.recentDelay() // a new connection needs two round trips
-		began := time.Now()
 		try, cancel := context.WithCancel(ctx)
-		stop := lagtimeout.AfterFunc(wait+limit, cancel)
-		stopWatching := context.AfterFunc(worthwhile, cancel)
-		if allowance >= slowAfter {
-			go r.probeDuring(try, base, size)
-		}
+		stop := lagtimeout.AfterFunc(wait+limit+extra, cancel)
 		err := request(try, wait)
 		timedOut := !stop() && err != nil
-		abandoned := !stopWatching() && err != nil
 		cancel()
-		if ctx.Err() == nil {
-			r.noteTry(base, size, began, timedOut)
-		}
-		if (!timedOut && !abandoned) || ctx.Err() != nil {
+		if !timedOut || ctx.Err() != nil {
 			return err
 		}
 		r.NoteTimeout(base)
-		if len(r.cfg.URLs) > 1 || (size >= largeRequest && r.IsLinkFull()) {
+		if len(r.cfg.URLs) > 1 {
 			break
 		}
 	}

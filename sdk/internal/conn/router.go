@@ -35,8 +35,6 @@ type Config struct {
 	Secure bool
 	// Status asks a node for the cluster's status.
 	Status func(ctx context.Context, base string) (*apiv1.ClusterStatusResponse, error)
-	// SendProbe sends a padded request for that status, and discards the response.
-	SendProbe func(ctx context.Context, base string, request *apiv1.ClusterStatusRequest) error
 	// TestStream opens a bidirectional stream, leaves its request unfinished, and returns the error
 	// of receiving the first response.
 	TestStream func(ctx context.Context, base string) error
@@ -57,9 +55,7 @@ type Router struct {
 	lastStatus atomic.Int32 // of the latest request's response; 0 if it had none
 	transport  *transport   // set by NewHTTPClient; nil if the program has its own HTTP client
 	bodyLimit  bodyLimit
-	uplink     uplink
-	delay      atomic.Pointer[delay] // see NoteDelay
-	tooOld     sync.Map              // by base URL, the status of a node that this client does not support
+	tooOld     sync.Map // by base URL, the status of a node that this client does not support
 
 	mu      sync.Mutex       // guards what follows
 	paths   map[string]*path // by host

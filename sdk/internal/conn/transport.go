@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"strings"
 	"sync"
@@ -29,7 +30,7 @@ type transport struct {
 	shared, submits, streams *http.Transport
 	// for hosts that may not speak HTTP/2: proxies, and those that have not responded yet
 	plain     *http.Transport
-	patient   *http.Transport // see Patiently
+	uploads   *http.Transport // on the shared connection, a ping would wait behind a piece
 	stability *Stability
 	route     *Router
 	bodies    sync.Pool // of *[]byte, for the bodies of submissions
@@ -42,6 +43,10 @@ const IdleTimeout = 90 * time.Second
 const (
 	dialTimeout = 3 * time.Second
 	sendBuffer  = 256 << 10 // write buffer for submissions; fits 500 jobs with small inputs
+	// largeRequest is the size from which an abandoned request could occupy a slow link for long.
+	largeRequest = 32 << 10
+	// MaxUploads is the most pieces that a worker sends at once.
+	MaxUploads = 32
 )
 
 // HTTPConfig configures NewHTTPClient.
@@ -62,7 +67,7 @@ func NewHTTPClient(router *Router, cfg HTTPConfig) *http.Client {
 	}
 	// The transport may continue a dial long after the call that started it has ended.
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := lagtimeout.Context(ctx, dialLimit(ctx))
+		ctx, cancel := lagtimeout.Context(ctx, dialTimeout)
 		defer cancel()
 		defer context.AfterFunc(router.life, cancel)()
 		conn, err := open(ctx, network, address)
@@ -78,7 +83,7 @@ func NewHTTPClient(router *Router, cfg HTTPConfig) *http.Client {
 		submits:   newHTTP1(dial, sendBuffer, cfg.Submits),
 		streams:   newHTTP1(dial, 16<<10, cfg.Submits),
 		plain:     newHTTP1(dial, 16<<10, 2*cfg.Polls),
-		patient:   newHTTP1(dial, 16<<10, patientIdle),
+		uploads:   newHTTP1(dial, 64<<10, MaxUploads),
 		stability: router.cfg.Stability,
 		route:     router,
 	}
@@ -86,7 +91,7 @@ func NewHTTPClient(router *Router, cfg HTTPConfig) *http.Client {
 		t.shared.DialTLSContext = secured(dial, cfg.Certificates, certs.HTTP2)
 		t.submits.DialTLSContext = secured(dial, cfg.Certificates, certs.HTTP1)
 		t.streams.DialTLSContext, t.plain.DialTLSContext = t.submits.DialTLSContext, t.submits.DialTLSContext
-		t.patient.DialTLSContext = t.submits.DialTLSContext
+		t.uploads.DialTLSContext = t.submits.DialTLSContext
 	}
 	// Nodes never redirect. A proxy might, possibly to plain HTTP.
 	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
@@ -103,7 +108,7 @@ func secured(dial dialer, folder *certs.Folder, protocol string) dialer {
 		if err != nil {
 			return nil, err
 		}
-		ctx, cancel := lagtimeout.Context(ctx, dialLimit(ctx))
+		ctx, cancel := lagtimeout.Context(ctx, dialTimeout)
 		defer cancel()
 		return folder.Dialed(ctx, conn, address, protocol)
 	}
@@ -179,8 +184,8 @@ func newHTTP1(dial dialer, writeBuffer, idle int) *http.Transport {
 func (t *transport) choose(r *http.Request) *http.Transport {
 	is := func(procedure string) bool { return strings.HasSuffix(r.URL.Path, procedure) }
 	switch {
-	case isPatient(r.Context()):
-		return t.patient
+	case is(apiv1connect.FanfoldUploadProcedure):
+		return t.uploads
 	case is(apiv1connect.FanfoldSubmitJobsProcedure), is(apiv1connect.FanfoldSubmitStreamProcedure):
 		return t.submits
 	case is(apiv1connect.FanfoldWorkProcedure), is(apiv1connect.FanfoldAwaitJobsProcedure),
@@ -200,7 +205,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		// Behind a proxy, a ping could reach another node, so keep-alive messages replace it.
 		p, _ := t.route.pathTo(r.URL.Host)
 		return t.duplex(r, by, !p.proxied || r.Header.Get(wire.KeepAliveHeader) == "")
-	case (by == t.plain || by == t.patient) && r.ContentLength >= largeRequest:
+	case by == t.uploads, by == t.plain && r.ContentLength >= largeRequest:
 		return sendLarge(by, r)
 	case by != t.submits:
 		return by.RoundTrip(r)
@@ -208,6 +213,22 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return t.duplex(r, by, false) // each request has its own timeout
 	}
 	return t.submit(r)
+}
+
+// sendLarge sends a large request over HTTP/1.1, and marks its connection as uploading meanwhile.
+func sendLarge(by *http.Transport, r *http.Request) (*http.Response, error) {
+	var used *ownConn
+	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
+		if conn, ok := ownConnOf(got.Conn); ok {
+			conn.uploading.Store(true)
+			used = conn
+		}
+	}}
+	res, err := by.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
+	if err == nil && used != nil {
+		used.uploading.Store(false)
+	}
+	return res, err
 }
 
 // submit copies the body into a bytes.Reader. For any other type the transport sends the headers in
@@ -240,5 +261,5 @@ func (t *transport) CloseIdleConnections() {
 	t.submits.CloseIdleConnections()
 	t.streams.CloseIdleConnections()
 	t.plain.CloseIdleConnections()
-	// The patient connections stay: on a full link, a new one would take seconds.
+	t.uploads.CloseIdleConnections()
 }

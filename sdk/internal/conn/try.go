@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"time"
-
-	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // A leader whose machine has died neither responds nor closes its connections, and a new leader is
@@ -27,9 +25,9 @@ const TryTimeout = 5 * time.Second
 
 // Try runs the nth try of a call to base, counting from 0. It cancels f's context after timeout, or
 // sooner if another node has become the leader or a proxy has recently hung. With a timeout of 0 it
-// just calls f. resultBytes is how much of a task's result f uploads.
+// just calls f.
 func (r *Router) Try(
-	ctx context.Context, base string, n int, timeout time.Duration, resultBytes int, f func(context.Context) error,
+	ctx context.Context, base string, n int, timeout time.Duration, f func(context.Context) error,
 ) error {
 	if timeout == 0 {
 		return f(ctx)
@@ -37,35 +35,18 @@ func (r *Router) Try(
 	if timeout >= TryTimeout && r.proxyHung.Load() {
 		timeout += r.timeoutOfTry(base, n) - TryTimeout
 	}
-	allowance, worthwhile := r.uplink.begin(resultBytes)
-	if resultBytes >= largeRequest && (n > 0 || allowance > 0) {
-		ctx = r.apart(ctx, base)
-	}
-	began := time.Now()
-	try, cancel := context.WithTimeout(ctx, max(timeout, allowance))
+	try, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if allowance > 0 {
-		defer context.AfterFunc(worthwhile, cancel)()
-	}
-	if allowance >= slowAfter {
-		go r.probeDuring(try, base, resultBytes)
-	}
 	defer r.probeLeader(try, base, probeAfter, cancel)()
 	err := f(try)
 	timedOut := err != nil && errors.Is(try.Err(), context.DeadlineExceeded) && ctx.Err() == nil
 	if timedOut {
 		r.NoteTimeout(base)
 	}
-	if ctx.Err() == nil {
-		r.noteTry(base, resultBytes, began, timedOut)
+	if errors.Is(err, context.Canceled) && try.Err() != nil && ctx.Err() == nil {
+		return errReplaced
 	}
-	switch {
-	case !errors.Is(err, context.Canceled) || try.Err() == nil || ctx.Err() != nil:
-		return err
-	case worthwhile.Err() != nil:
-		return wire.ErrSilent
-	}
-	return errReplaced
+	return err
 }
 
 // NoteAbandoned records that a caller has given up on a try at base. That proves nothing about the

@@ -45,6 +45,8 @@ type Attempt struct {
 	settled atomic.Bool
 	// progress is the latest progress report, which Heartbeat repeats. Guarded by session.mu.
 	progress *apiv1.Progress
+	// revoked is set when the leader no longer accepts the attempt's result.
+	revoked atomic.Bool
 	// leaseLost is set when the leader has revoked the lease. A failure then needs no report.
 	leaseLost    atomic.Bool
 	lane         *lane      // of its queue; nil if queues share slots. session.mu guards the rest.
@@ -104,8 +106,7 @@ func (a *Attempt) run() {
 		result, err = nil, context.DeadlineExceeded
 	}
 	if !a.reported.Load() { // otherwise it has been released
-		r := a.outcome(result, err) // may upload the result, which still occupies the slot
-		a.next = a.report(r, time.Since(started))
+		a.next = a.report(a.outcome(result, err), time.Since(started))
 	}
 }
 
@@ -182,7 +183,9 @@ func (a *Attempt) timeOut() {
 	s := a.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.revoke(a.fence, context.DeadlineExceeded)
+	if s.runs(a) {
+		s.revoke(a.fence, context.DeadlineExceeded)
+	}
 }
 
 // abandon fails an attempt whose handler has ignored its timeout.

@@ -41,10 +41,8 @@ type Client interface {
 	HasView(ctx context.Context, job, view string) (has, denied bool)
 
 	ReadValue(ctx context.Context, q *apiv1.ReadValueRequest) ([]byte, error)
-	// Upload stores a large result. It retries a chunk while wanted returns true.
-	Upload(ctx context.Context, doc []byte, wanted func() bool) (*apiv1.Value, error)
-	// NoteRetriedUpload warns about an upload that has been failing since began, if that is long ago.
-	NoteRetriedUpload(began time.Time, err error)
+	// Value stores a document as a client stores an input, which every release supports.
+	Value(ctx context.Context, doc []byte) (*apiv1.Value, error)
 	// IsTransferWarningDue limits the warnings about transfers, of which many fail at once.
 	IsTransferWarningDue() bool
 

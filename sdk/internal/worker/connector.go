@@ -143,7 +143,7 @@ func (c *connector) refusalPause(proxyStatus int) time.Duration {
 func (c *connector) open(ctx context.Context, base string, api apiv1connect.FanfoldClient) error {
 	s := c.session
 	l := &workLink{
-		session: s, api: api, base: base, polling: !c.client.Router().CarriesStreams(base),
+		session: s, base: base, polling: !c.client.Router().CarriesStreams(base),
 		doubt: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	l.ctx, l.hangUp = context.WithCancel(conn.OnSilence(ctx, l.suspect))

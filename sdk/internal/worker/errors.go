@@ -42,11 +42,8 @@ var (
 	errGoexit      = errors.New("the function ended its goroutine by runtime.Goexit")
 )
 
-// transferError is a failure to download an input or upload a result. It is not the task's fault.
-type transferError struct {
-	err error
-	ran bool // the handler has run
-}
+// transferError is a failure to download an input. It is not the task's fault.
+type transferError struct{ err error }
 
 func (e *transferError) Error() string { return e.err.Error() }
 

@@ -194,11 +194,10 @@ func (f *functionAttempt) Store(doc []byte) (*apiv1.Value, error) {
 	if err != nil {
 		return nil, err
 	}
-	v, err := f.value(doc)
-	if errors.Is(err, sdkerr.ErrTooLarge) {
-		err = fmt.Errorf("%w: %w", replay.ErrRejected, err)
+	if err := CheckSize(doc); err != nil {
+		return nil, fmt.Errorf("%w: %w", replay.ErrRejected, err)
 	}
-	return v, err
+	return &apiv1.Value{Inline: doc}, nil // the write uploads it if necessary
 }
 
 func (f *functionAttempt) List(q *apiv1.ListJournalRequest) (page *apiv1.ListJournalResponse, err error) {

@@ -62,7 +62,6 @@ func (hs *handshake) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 	s := hs.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.slowLink.changeLink(l)
 	s.link = l
 	hs.resend()
 	s.lease.start(w, sent)
@@ -75,6 +74,9 @@ func (hs *handshake) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 				a.batch.dropUnstarted()
 			}
 			s.revoke(f, sdkerr.ErrLeaseLost)
+		}
+		for f := range s.uploader.all {
+			s.uploader.drop(f)
 		}
 		hs.nonce = newNonce()
 	}
@@ -92,6 +94,7 @@ func (hs *handshake) resend() {
 	s.reports.resend()
 	s.journal.resend()
 	s.oversized.retry()
+	s.uploader.resend()
 	s.extra.resend()
 	for f, a := range s.running {
 		// A new leader needs this, and the handler will not repeat it.

@@ -315,7 +315,11 @@ func (b *itemBatch) revoke(f fence, cause error) {
 		s.scheduler.releaseUnstarted(b.owner)
 	case i < b.at, i >= b.end: // the item has finished or was released; the leader decides about its report
 	default:
-		if lost && b.current != nil && i == b.at {
+		isRunning := b.current != nil && i == b.at
+		if isRunning {
+			b.current.revoked.Store(true)
+		}
+		if lost && isRunning {
 			b.current.leaseLost.Store(true)
 			s.scheduler.vacate(b.owner)
 		}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 // workStream is a Work stream, or a polledWork.
@@ -20,7 +19,6 @@ type workStream interface {
 type workLink struct {
 	session *session
 	stream  workStream
-	api     apiv1connect.FanfoldClient
 	base    string
 	polling bool
 	ctx     context.Context
@@ -29,8 +27,6 @@ type workLink struct {
 	doubt   chan struct{} // capacity 1: doubted has been set
 	doubted atomic.Bool   // the stream may be dead; its next message clears this
 	quiet   atomic.Bool   // nothing has arrived since a heartbeat was last due
-
-	firstBeat <-chan struct{} // see watchUpload; belongs to the goroutine that sends
 
 	ended chan struct{} // closed when the link, once welcomed, has stopped sending
 	err   error         // why; set before that

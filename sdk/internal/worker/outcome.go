@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -25,27 +26,17 @@ func (a *Attempt) outcome(result []byte, err error) *apiv1.Report {
 		r.Outcome = &apiv1.Report_Failure{Failure: function.heldFailure()}
 		return r
 	}
-	if err == nil && a.leaseLost.Load() && len(result) > wire.MaxInline {
-		return nil // the result would be rejected, so skip its upload
-	}
 	if err == nil && !a.msg.Open {
 		result, err = a.session.client.Seal(result)
 	}
-	if err == nil {
-		value, verr := a.value(result)
-		switch {
-		case verr == nil:
-			if value.Blob != nil {
-				a.session.reports.keepUpload(a, result)
-			}
-			r.Outcome = &apiv1.Report_Result{Result: value}
-			r.Replies = a.takeReplies()
-			return r
-		case errors.Is(verr, sdkerr.ErrTooLarge):
-			err = a.Worker().Errors.Permanent(verr)
-		default:
-			err = &transferError{err: verr, ran: true}
-		}
+	if tooLarge := CheckSize(result); err == nil && tooLarge != nil {
+		err = a.Worker().Errors.Permanent(tooLarge)
+	}
+	isFutileUpload := err == nil && len(result) > smallValue && a.revoked.Load()
+	if err == nil && !isFutileUpload {
+		r.Outcome = &apiv1.Report_Result{Result: &apiv1.Value{Inline: result}}
+		r.Replies = a.takeReplies()
+		return r
 	}
 	if a.leaseLost.Load() {
 		return nil
@@ -55,9 +46,9 @@ func (a *Attempt) outcome(result []byte, err error) *apiv1.Report {
 		a.noteAbandonedTransfer(transfer)
 	}
 	switch {
-	case isTransfer && !transfer.ran, errors.Is(err, errUnknownTask):
+	case isTransfer, errors.Is(err, errUnknownTask):
 		return unstarted(r.Fence, r.Task)
-	case isTransfer, errors.Is(context.Cause(a.ctx), sdkerr.ErrLeaseLost):
+	case isFutileUpload, errors.Is(context.Cause(a.ctx), sdkerr.ErrLeaseLost):
 		return lostLease(r.Fence, r.Task)
 	case a.interrupted():
 		return released(r.Fence, r.Task)
@@ -75,34 +66,13 @@ func (a *Attempt) outcome(result []byte, err error) *apiv1.Report {
 	return r
 }
 
-// value prepares a result for its report, uploading it if it is large. The work is already done, so
-// the upload is retried for as long as the lease lasts.
-func (a *Attempt) value(result []byte) (*apiv1.Value, error) {
-	if len(result) <= wire.MaxInline {
-		return &apiv1.Value{Inline: result}, nil
+// CheckSize returns an error for a document that is too large for the cluster.
+func CheckSize(doc []byte) error {
+	if len(doc) <= wire.MaxValue {
+		return nil
 	}
-	ctx := context.WithoutCancel(a.ctx) // a stop after the handler has returned changes nothing
-	wanted := func() bool {
-		draining := errors.Is(context.Cause(a.ctx), sdkerr.ErrDraining) && a.session.life.Err() == nil
-		holdsLease := func() bool { return !a.reported.Load() && !a.leaseLost.Load() }
-		return !a.interrupted() || (draining && holdsLease())
-	}
-	client := a.session.client
-	for began := time.Now(); ; {
-		value, err := client.Upload(ctx, result, wanted)
-		isHopeless := errors.Is(err, sdkerr.ErrTooLarge) || errors.Is(err, sdkerr.ErrClosed)
-		if err == nil || isHopeless || !wanted() {
-			return value, err
-		}
-		if errors.Is(err, context.DeadlineExceeded) {
-			continue
-		}
-		// To give the task back would repeat its effect without end, because that counts no attempt.
-		client.NoteRetriedUpload(began, err)
-		if !pauseAfterRejection(a.session.life) {
-			return nil, err
-		}
-	}
+	return fmt.Errorf("%w: the value has %d bytes, the limit is %d; pass a reference to it",
+		sdkerr.ErrTooLarge, len(doc), wire.MaxValue)
 }
 
 // interrupted reports whether the worker canceled the attempt's context, in which case the
@@ -141,7 +111,7 @@ func lostLease(f *apiv1.Fence, t *apiv1.Task) *apiv1.Report {
 // failure for it.
 func (a *Attempt) noteAbandonedTransfer(err error) {
 	if !a.interrupted() && a.session.client.IsTransferWarningDue() {
-		a.session.log.Warn("a large input or result cannot be transferred, so its task will run again",
+		a.session.log.Warn("a large input cannot be transferred, so its task will run again",
 			"job", a.msg.Job, "task", a.msg.Kind, "error", err)
 	}
 }
@@ -149,12 +119,10 @@ func (a *Attempt) noteAbandonedTransfer(err error) {
 const rejectionPause = 2 * time.Second
 
 // pauseAfterRejection spaces the tries of a transfer that is rejected at once, as by a proxy
-// without a route for it. It returns false if ctx ends first.
-func pauseAfterRejection(ctx context.Context) bool {
+// without a route for it.
+func pauseAfterRejection(ctx context.Context) {
 	select {
 	case <-time.After(rejectionPause):
-		return true
 	case <-ctx.Done():
-		return false
 	}
 }

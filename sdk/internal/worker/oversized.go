@@ -9,9 +9,10 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// A proxy with a low body limit can reject a single report or journal write. The work is done, and
-// the limit may be raised, so the worker sets that one aside and sends the others. Each heartbeat
-// tries only the smallest, because a proxy may block a client that causes many errors.
+// A proxy with a low body limit can reject a single report or journal write. The work is done, so
+// the worker uploads its values in pieces. If it is still too large, the limit may be raised, so the
+// worker sets it aside and sends the others. Each heartbeat tries only the smallest, because a proxy
+// may block a client that causes many errors.
 
 // oversizedParts holds what is set aside, by attempt.
 type oversizedParts struct {
@@ -34,7 +35,11 @@ func (op *oversizedParts) setAside(m *apiv1.WorkRequest) {
 	defer s.mu.Unlock()
 	for _, w := range m.JournalWrites {
 		f := fenceOf(w.Fence)
-		if pending := s.journal.all[f]; pending != nil && pending.msg == w {
+		switch pending := s.journal.all[f]; {
+		case pending == nil || pending.msg != w:
+		case sizeOfLargeValues(w) > 0 && s.uploader.all[f] == nil:
+			s.journal.upload(pending)
+		default:
 			op.all[f] = oversized{write: w, size: w.SizeVT()}
 			op.warn(w.Task)
 		}
@@ -58,6 +63,10 @@ func (op *oversizedParts) setReportAside(r *apiv1.Report) {
 		s.reports.split(r)
 		return
 	}
+	if len(r.GetResult().GetInline()) > smallValue && s.uploader.all[f] == nil {
+		s.reports.upload(f, r)
+		return
+	}
 	op.all[f] = oversized{report: r, size: r.SizeVT()}
 	op.warn(r.Task)
 }
@@ -71,18 +80,6 @@ func (op *oversizedParts) warn(task *apiv1.Task) {
 		"job", jobOfTask(task), "error", wire.ErrBodyTooLarge)
 }
 
-// warnOfUnrecorded names the steps of a dropped write, whose effects the cluster will not know of.
-func (op *oversizedParts) warnOfUnrecorded(w *apiv1.JournalWrite) {
-	for _, r := range w.Records {
-		if r.Kind != "step" {
-			continue
-		}
-		op.session.log.Warn("a step has run, but is not recorded: if the job continues, the step may run again; "+
-			"otherwise its effect stays, unless durable.CompensateWithKey came before the step",
-			"job", jobOfTask(w.Task), "step", r.Name, "error", wire.ErrBodyTooLarge)
-	}
-}
-
 // warnOfWrites is for a drain that ends before they could be sent.
 func (op *oversizedParts) warnOfWrites() {
 	s := op.session
@@ -90,7 +87,7 @@ func (op *oversizedParts) warnOfWrites() {
 	defer s.mu.Unlock()
 	for _, o := range op.all {
 		if o.write != nil {
-			op.warnOfUnrecorded(o.write)
+			s.journal.warnOfUnrecorded(o.write)
 		}
 	}
 }
@@ -138,10 +135,7 @@ func (op *oversizedParts) drop(f fence) {
 	case o.report != nil:
 		op.session.reports.post(f, lostLease(o.report.Fence, o.report.Task))
 	case o.write != nil:
-		op.warnOfUnrecorded(o.write)
-		op.session.journal.acknowledge(&apiv1.Ack{
-			Fence: o.write.Fence, JournalWrite: o.write.Sequence, Code: "STALE", Message: "the attempt has ended",
-		})
+		op.session.journal.giveUp(o.write)
 	}
 }
 

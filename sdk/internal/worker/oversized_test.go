@@ -65,7 +65,7 @@ func beat(t *testing.T, link *polledWork) {
 
 func TestPolledWork_SetsAsideWhatAProxyRejects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		proxy := &limitedProxy{limit: 1000}
+		proxy := &limitedProxy{limit: 300}
 		link := pollThrough(t, proxy)
 		s := link.session
 		report := func(index uint64, r *apiv1.Report) {
@@ -80,10 +80,10 @@ func TestPolledWork_SetsAsideWhatAProxyRejects(t *testing.T) {
 			s.journal.add(w)
 			return w
 		}
-		report(1, &apiv1.Report{Outcome: &apiv1.Report_Result{Result: &apiv1.Value{Inline: make([]byte, 3000)}}})
-		report(2, &apiv1.Report{Items: [][]byte{make([]byte, 600), make([]byte, 600)}})
-		write(3, 2000)
-		canceled := write(4, 2500)
+		report(1, &apiv1.Report{Outcome: &apiv1.Report_Result{Result: &apiv1.Value{Inline: make([]byte, 900)}}})
+		report(2, &apiv1.Report{Items: [][]byte{make([]byte, 180), make([]byte, 180)}})
+		write(3, 600)
+		canceled := write(4, 750)
 		canceled.msg.Records = []*apiv1.JournalRecord{{Kind: "step", Name: "charge"}, {Kind: "call", Name: "ship"}}
 		beat(t, link)
 		if !slices.Equal(proxy.passed, []uint64{2, 2}) {

@@ -16,6 +16,9 @@ import (
 // requestMin is the lowest limit to which rejections can bring the requests of a link.
 const requestMin = 8 << 10
 
+// slowestLink is the rate, in bytes a second, at which any message still meets its timeout.
+const slowestLink = 8 << 10
+
 // polledWork replaces a Work stream behind a proxy that does not pass streams. Receive polls, and
 // Send delivers its own response to the session. A failed request breaks it like a stream, and the
 // next hello repeats whatever was lost.
@@ -37,6 +40,9 @@ type polledWork struct {
 
 func newPolledWork(ctx context.Context, s *session, base string, api apiv1connect.FanfoldClient) *polledWork {
 	p := &polledWork{session: s, api: api, base: base, sendMax: conn.MaxRequest, revoked: map[fence]bool{}}
+	if size := s.sender.timedOutSize.Load(); size > 0 { // its link may be too slow for that
+		p.sendMax = int(size / 2)
+	}
 	p.ctx, p.end = context.WithCancel(ctx)
 	return p
 }
@@ -86,47 +92,28 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 		return nil
 	}
 	s := p.session
-	s.slowLink.joinBackgroundUpload(m)
 	size := m.SizeVT()
 	hasItems := len(m.Reports) == 1 && m.Reports[0].Items != nil
 	divisible := countParts(m) > 1 || hasItems
-	client := s.client
-	if divisible && (size > p.sendMax || client.Router().IsTooSlowFor(size)) {
+	if divisible && size > p.sendMax {
 		return p.sendInParts(m)
 	}
 	s.mu.Lock()
 	q := s.request(m)
 	s.mu.Unlock()
-	tries, startOver := context.WithCancel(p.ctx)
-	defer startOver()
-	began, timeouts := time.Now(), 0
-	send := func(ctx context.Context) error {
-		isFutile := timeouts >= shortTries && hasLargePart(m) && !s.slowLink.needsMoreTries(began)
-		if isFutile {
-			s.slowLink.startBackgroundUpload(m)
-		}
-		if isFutile || s.check(func() bool { return s.slowLink.replaceRevokedReports(m) }) {
-			startOver() // a quick answer to the smaller message would pass for a fast link
-			return context.Canceled
-		}
+	var extra time.Duration
+	if !divisible { // replies and graphs cannot be uploaded in pieces
+		extra = time.Duration(max(size-largeValue, 0)) * time.Second / slowestLink
+	}
+	err := s.client.Router().SendWork(p.ctx, p.base, size, extra, func(ctx context.Context) error {
 		res, err := p.api.SendWork(ctx, q)
 		if err == nil {
 			s.receive(res)
-		} else if ctx.Err() != nil {
-			timeouts++
 		}
 		return err
-	}
-	err := client.Router().SendWork(tries, p.base, size, send)
-	if tries.Err() != nil && p.ctx.Err() == nil {
-		return p.Send(m)
-	}
-	if errors.Is(err, wire.ErrSilent) && hasLargePart(m) {
-		s.slowLink.startBackgroundUpload(m)
-		return p.Send(m)
-	}
-	if errors.Is(err, wire.ErrSilent) && client.Router().IsTooSlowFor(size) {
-		client.NoteRetriedUpload(began, err)
+	})
+	if errors.Is(err, wire.ErrSilent) && divisible && size > largeValue {
+		s.sender.timedOutSize.Store(int64(size))
 	}
 	switch {
 	case !errors.Is(err, wire.ErrBodyTooLarge):

@@ -1,9 +1,6 @@
 package worker
 
 import (
-	"context"
-	"errors"
-
 	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -17,7 +14,6 @@ type reportQueue struct {
 	// stream. Those in later were rejected temporarily, and are sent again with the next heartbeat.
 	all            map[fence]*apiv1.Report
 	waiting, later []*apiv1.Report
-	uploads        map[fence][]byte         // the large results among them
 	finalLogs      map[fence]*apiv1.TaskLog // final lines of their tasks, resent with them
 	// failures holds the assignment of each unacknowledged failure, so that the task can be logged
 	// if the acknowledgment says that it is dead.
@@ -26,8 +22,31 @@ type reportQueue struct {
 	stale      int // reports rejected because their lease had expired
 }
 
-// post queues a report. Precondition: mu is held.
+// post queues a report, after the upload of its result if that is large. Precondition: mu is held.
 func (q *reportQueue) post(f fence, r *apiv1.Report) {
+	if q.session.uploader.admit(f, len(r.GetResult().GetInline())) {
+		q.enqueue(f, r)
+	} else {
+		q.upload(f, r)
+	}
+}
+
+// upload sends a report's result ahead of it. Meanwhile the attempt counts as held. Precondition: mu
+// is held.
+func (q *reportQueue) upload(f fence, r *apiv1.Report) {
+	q.all[f] = r
+	q.session.uploader.start(&upload{
+		finished: &apiv1.Finished{Fence: r.Fence, Task: r.Task},
+		docs:     [][]byte{r.GetResult().GetInline()},
+		deliver: func(refs []*apiv1.Value) {
+			outcome := &apiv1.Report_Result{Result: refs[0]}
+			q.enqueue(f, &apiv1.Report{Fence: r.Fence, Task: r.Task, Outcome: outcome, Replies: r.Replies, Begun: r.Begun})
+		},
+		giveUp: func() { q.enqueue(f, lostLease(r.Fence, r.Task)) },
+	})
+}
+
+func (q *reportQueue) enqueue(f fence, r *apiv1.Report) {
 	q.all[f] = r
 	q.waiting = append(q.waiting, r)
 	q.session.sender.wakeUp()
@@ -54,8 +73,9 @@ func (q *reportQueue) noteFailure(a *Attempt, f *apiv1.Failure) {
 func (q *reportQueue) allAnswered() bool { return len(q.all) == 0 }
 
 // take moves as many waiting reports to m as fit, each with its task's final log lines.
-// It returns about their size. Precondition: mu is held.
-func (q *reportQueue) take(m *apiv1.WorkRequest) (size int) {
+// Precondition: mu is held.
+func (q *reportQueue) take(m *apiv1.WorkRequest) {
+	size := 0
 	n, most := 0, q.session.sender.reportsPerMessage()
 	for n < len(q.waiting) && n < most && (n == 0 || size < maxReportBytes) {
 		r := q.waiting[n]
@@ -80,14 +100,14 @@ func (q *reportQueue) take(m *apiv1.WorkRequest) (size int) {
 		m.Reports = q.waiting[:n:n]
 		q.waiting = q.waiting[n:]
 	}
-	return size
 }
 
 // resend queues all reports for a new stream. Precondition: mu is held.
 func (q *reportQueue) resend() {
 	q.waiting, q.later = nil, nil
 	for f, r := range q.all {
-		if q.session.oversized.all[f].report != r {
+		isUploading := r.GetResult() != nil && q.session.uploader.isUploading(f)
+		if !isUploading && q.session.oversized.all[f].report != r {
 			q.waiting = append(q.waiting, r)
 		}
 	}
@@ -108,18 +128,15 @@ func (q *reportQueue) acknowledge(ack *apiv1.Ack) {
 		return // the report was sent twice
 	}
 	if !ack.Accepted && isTransient(ack.Code) {
-		q.later = append(q.later, r)
-		return
-	}
-	if result, uploaded := q.uploads[f]; uploaded && ack.Code == "NOT_FOUND" {
-		if result != nil { // otherwise the upload is under way
-			q.uploads[f] = nil
-			go q.uploadAgain(r, result)
+		if !s.uploader.isUploading(f) { // otherwise the answer is to a copy from before a restart
+			q.later = append(q.later, r)
 		}
 		return
 	}
-	delete(q.uploads, f)
-	s.slowLink.forget(f)
+	if ack.Code == "NOT_FOUND" && s.uploader.restart(f) {
+		return
+	}
+	s.uploader.forget(f)
 	delete(q.all, f)
 	delete(q.finalLogs, f)
 	if failure := r.GetFailure(); failure != nil {
@@ -156,7 +173,7 @@ func (q *reportQueue) replace(r *apiv1.Report, ack *apiv1.Ack) {
 	next := released(r.Fence, r.Task)
 	switch r.Outcome.(type) {
 	case *apiv1.Report_Result:
-		if ack.Code == "NOT_FOUND" { // the second upload has expired too; not the task's fault
+		if ack.Code == "NOT_FOUND" { // not the task's fault
 			next.LeaseLost = true
 			break
 		}
@@ -169,36 +186,4 @@ func (q *reportQueue) replace(r *apiv1.Report, ack *apiv1.Ack) {
 		return
 	}
 	q.post(fenceOf(r.Fence), next)
-}
-
-// keepUpload keeps an uploaded result until its report is acknowledged. The cluster deletes an
-// upload that no report has claimed for an hour, and an outage may last longer.
-func (q *reportQueue) keepUpload(a *Attempt, result []byte) {
-	s := q.session
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.runs(a) {
-		q.uploads[a.fence] = result
-	}
-}
-
-// uploadAgain replaces a report whose upload has expired. The old one stays in the queue meanwhile,
-// so that the attempt counts as held.
-func (q *reportQueue) uploadAgain(old *apiv1.Report, result []byte) {
-	s := q.session
-	wanted := func() bool { return s.life.Err() == nil }
-	value, err := s.client.Upload(s.life, result, wanted)
-	for errors.Is(err, context.DeadlineExceeded) && wanted() {
-		value, err = s.client.Upload(s.life, result, wanted)
-	}
-	r := lostLease(old.Fence, old.Task)
-	if err == nil {
-		r = &apiv1.Report{Fence: old.Fence, Task: old.Task, Outcome: &apiv1.Report_Result{Result: value}}
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if f := fenceOf(old.Fence); q.all[f] == old {
-		delete(q.uploads, f)
-		q.post(f, r)
-	}
 }

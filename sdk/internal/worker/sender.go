@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -17,6 +18,8 @@ type sender struct {
 	progress   map[fence]*apiv1.Progress // unsent
 	flushTimer *time.Timer               // runs while log lines or progress are buffered
 	flushDue   bool                      // they have waited for flushInterval
+	// timedOutSize is that of the smallest large request of a polling worker that has timed out, or 0.
+	timedOutSize atomic.Int64
 }
 
 // flushInterval is how long log lines and progress are buffered.
@@ -56,7 +59,6 @@ func (sn *sender) sendAll(l *workLink, ended <-chan error) error {
 	beat := false
 	for {
 		for m := sn.take(beat); m != nil; m = sn.take(false) {
-			s.slowLink.awaitFirstBeat(l, m)
 			if err := l.stream.Send(m); errors.Is(err, io.EOF) || (err != nil && l.ctx.Err() != nil) {
 				return <-ended // Receive returns the reason
 			} else if err != nil {
@@ -118,12 +120,12 @@ func (sn *sender) take(beat bool) *apiv1.WorkRequest {
 	if beat || (s.lease.beatSent.IsZero() && s.lease.unconfirmed()) {
 		sn.addHeartbeat(m)
 	}
-	size := s.reports.take(m)
-	size += s.journal.take(m)
+	s.uploader.take(m)
+	s.reports.take(m)
+	s.journal.take(m)
 	if len(s.logs.all) > 0 && (beat || sn.flushDue || m.Reports != nil) {
 		s.logs.takeSome(m)
 	}
-	s.slowLink.noteSending(m, size)
 	for f, p := range sn.progress {
 		m.Progress = append(m.Progress, p)
 		delete(sn.progress, f)
@@ -135,7 +137,8 @@ func (sn *sender) take(beat bool) *apiv1.WorkRequest {
 	// if a heartbeat is due but the last one is unanswered: this process may be too busy to read.
 	due := sn.flushDue
 	sn.flushDue = false
-	news := m.Reports != nil || m.JournalWrites != nil || m.Logs != nil || (due && m.Progress != nil)
+	news := m.Reports != nil || m.JournalWrites != nil || m.Logs != nil || len(m.Finished) > 0 ||
+		(due && m.Progress != nil)
 	if !news && !beat && !m.Heartbeat && m.Prefetch == nil && m.Slots == nil && !m.Drain && !m.Goodbye {
 		for _, p := range m.Progress {
 			sn.progress[fenceOf(p.Fence)] = p

@@ -56,7 +56,7 @@ type session struct {
 	logs      logBuffer
 	appends   appendCounts
 	oversized oversizedParts
-	slowLink  slowLink
+	uploader  uploader
 }
 
 // workerKey marks the contexts of a session and its tasks.
@@ -89,13 +89,13 @@ func newSession(ctx context.Context, w *Worker) *session {
 	s.watchdog = watchdog{session: s, giveUp: make(chan error, 1)}
 	s.sender = sender{session: s, wake: make(chan struct{}, 1), progress: map[fence]*apiv1.Progress{}}
 	s.reports = reportQueue{
-		session: s, all: map[fence]*apiv1.Report{}, uploads: map[fence][]byte{},
+		session: s, all: map[fence]*apiv1.Report{},
 		finalLogs: map[fence]*apiv1.TaskLog{}, failures: map[fence]*apiv1.Assignment{},
 	}
 	s.journal = journalQueue{session: s, all: map[fence]*journalWrite{}}
 	s.logs = logBuffer{session: s, all: map[fence]*logLines{}}
 	s.oversized = oversizedParts{session: s, all: map[fence]oversized{}}
-	s.slowLink = slowLink{session: s, revokedReports: map[fence]*apiv1.Report{}}
+	s.uploader = uploader{session: s, window: newWindow(), all: map[fence]*upload{}, inline: map[fence]int{}}
 	return s
 }
 
@@ -217,13 +217,6 @@ func (s *session) stopTimers() {
 func (s *session) receive(m *apiv1.WorkResponse) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.slowLink.note(m)
-	s.apply(m)
-}
-
-// apply is the part of receive that also holds for a response beside the link. Precondition: mu is
-// held.
-func (s *session) apply(m *apiv1.WorkResponse) {
 	for _, ack := range m.Acks {
 		s.oversized.noteAnswered(ack)
 		if ack.JournalWrite != 0 {
@@ -237,11 +230,7 @@ func (s *session) apply(m *apiv1.WorkResponse) {
 			s.shutdown.drainOne(fenceOf(r.Fence))
 			continue
 		}
-		cause := revokeCause(r.Cause, r.Reason)
-		s.revoke(fenceOf(r.Fence), cause)
-		if !errors.Is(cause, sdkerr.ErrLeaseLost) { // that can also mean that the report has just been accepted
-			s.slowLink.noteRevokedReport(fenceOf(r.Fence))
-		}
+		s.revoke(fenceOf(r.Fence), revokeCause(r.Cause, r.Reason))
 	}
 	if m.Heartbeat {
 		s.lease.noteAnswer()
@@ -292,6 +281,7 @@ func revokeCause(cause, reason string) error {
 // revoke cancels an attempt. Precondition: mu is held.
 func (s *session) revoke(f fence, cause error) {
 	s.oversized.drop(f)
+	s.uploader.drop(f)
 	if b := s.batchOf(f); b != nil {
 		b.revoke(f, cause)
 		return
@@ -307,6 +297,7 @@ func (s *session) revoke(f fence, cause error) {
 			a.leaseLost.Store(true)
 			s.scheduler.vacate(a)
 		}
+		a.revoked.Store(true)
 		a.cancel(cause)
 		s.watchdog.watch(a)
 	case lost:

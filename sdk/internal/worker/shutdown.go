@@ -63,9 +63,9 @@ func (d *shutdown) drain() error {
 	}
 	if !overBy(limit) {
 		s.oversized.warnOfWrites()
-		if n := d.releaseAll(); n > 0 {
-			s.log.Warn("releasing unfinished tasks", "tasks", n)
-		}
+		d.releaseAll(func(a *Attempt) bool { return a.keepsLease() || s.uploader.all[a.fence] != nil })
+		d.awaitUploads()
+		d.releaseAll((*Attempt).keepsLease) // the functions that were uploading
 	}
 	select {
 	case <-d.disconnected:
@@ -91,9 +91,24 @@ func (d *shutdown) drain() error {
 // linger closes the session when its last handlers have stopped, and then releases the clients.
 func (d *shutdown) linger(release func()) {
 	d.await(d.keepsNoLease, nil)
+	d.awaitUploads()
 	d.await(d.session.reports.allAnswered, time.After(d.session.worker.LeaseTTL))
 	d.leave()
 	release()
+}
+
+// awaitUploads waits for the results of finished handlers, for as long as their uploads advance.
+func (d *shutdown) awaitUploads() {
+	s := d.session
+	isDone := func() bool { return len(s.uploader.all) == 0 }
+	if !s.check(isDone) {
+		d.warnOf("worker is shutting down, and waits for uploads: the grace period of its supervisor must cover them")
+	}
+	for left := time.Duration(1); left > 0 && !d.await(isDone, time.After(left)); {
+		s.mu.Lock()
+		left = s.uploader.timeLeft()
+		s.mu.Unlock()
+	}
 }
 
 // await waits until a condition holds or the connection has ended for good. It reports false if the
@@ -212,22 +227,26 @@ func (d *shutdown) drainOne(f fence) {
 	}
 }
 
-// releaseAll releases the attempts that may overlap without waiting for their handlers, and returns
-// their number.
-func (d *shutdown) releaseAll() (n int) {
+// releaseAll releases attempts without waiting for their handlers, except those that stay. It calls
+// stays with mu held.
+func (d *shutdown) releaseAll(stays func(*Attempt) bool) {
 	d.cancelRepeatable()
+	n := 0
 	for _, a := range d.session.attempts() {
-		if d.session.check(a.keepsLease) {
+		if d.session.check(func() bool { return stays(a) }) || a.reported.Load() {
 			continue
 		}
 		if a.batch != nil {
+			a.reported.Store(true)
 			d.release(a.batch)
 		} else {
 			a.reportAndStartNext(released(a.msg.Fence, a.msg.Task), 0)
 		}
 		n++
 	}
-	return n
+	if n > 0 {
+		d.session.log.Warn("releasing unfinished tasks", "tasks", n)
+	}
 }
 
 func (d *shutdown) release(b *itemBatch) {
@@ -259,7 +278,7 @@ func (d *shutdown) take(m *apiv1.WorkRequest) {
 		m.Stopped = d.stopped
 		d.drainSent = true
 	}
-	isAllSent := len(d.session.reports.waiting) == 0 && !d.session.slowLink.isUploading()
+	isAllSent := len(d.session.reports.waiting) == 0
 	if d.leaving && isAllSent && !d.goodbyeSent {
 		m.Goodbye = true
 		m.Unstarted = d.holdsOnlyUnstarted()
@@ -289,14 +308,13 @@ func (d *shutdown) warnOfUndelivered() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := 0
-	for f, r := range s.reports.all {
-		if !r.GetRelease() && !s.slowLink.isRevoked(f, r) {
+	for _, r := range s.reports.all {
+		if !r.GetRelease() {
 			n++
 		}
 	}
 	if n > 0 {
-		s.log.Warn("the shutdown has ended with unconfirmed results, whose tasks may run again: "+
-			"on a slow link, lengthen the drain timeout", "results", n)
+		s.log.Warn("the shutdown has ended with unconfirmed results, whose tasks may run again", "results", n)
 	}
 }
 

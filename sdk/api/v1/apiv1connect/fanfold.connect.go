@@ -121,6 +121,8 @@ const (
 	FanfoldPollWorkProcedure = "/fanfold.v1.Fanfold/PollWork"
 	// FanfoldSendWorkProcedure is the fully-qualified name of the Fanfold's SendWork RPC.
 	FanfoldSendWorkProcedure = "/fanfold.v1.Fanfold/SendWork"
+	// FanfoldUploadProcedure is the fully-qualified name of the Fanfold's Upload RPC.
+	FanfoldUploadProcedure = "/fanfold.v1.Fanfold/Upload"
 	// FanfoldPollJobsProcedure is the fully-qualified name of the Fanfold's PollJobs RPC.
 	FanfoldPollJobsProcedure = "/fanfold.v1.Fanfold/PollJobs"
 	// FanfoldListWorkersProcedure is the fully-qualified name of the Fanfold's ListWorkers RPC.
@@ -373,6 +375,9 @@ type FanfoldClient interface {
 	PollWork(context.Context, *v1.PollWorkRequest) (*v1.WorkResponse, error)
 	// SendWork delivers a session's reports and heartbeat, and responds with their acknowledgments.
 	SendWork(context.Context, *v1.SendWorkRequest) (*v1.WorkResponse, error)
+	// Upload takes a piece of a value that a report or a journal write will refer to. Its response
+	// renews the session's lease, as that of a heartbeat does.
+	Upload(context.Context, *v1.UploadRequest) (*v1.UploadResponse, error)
 	// PollJobs waits until at least one of the given jobs has finished, and returns those that have.
 	PollJobs(context.Context, *v1.PollJobsRequest) (*v1.AwaitJobsResponse, error)
 	ListWorkers(context.Context, *v1.ListWorkersRequest) (*v1.ListWorkersResponse, error)
@@ -765,6 +770,12 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+FanfoldSendWorkProcedure,
 			connect.WithSchema(fanfoldMethods.ByName("SendWork")),
+			connect.WithClientOptions(opts...),
+		),
+		upload: connect.NewClient[v1.UploadRequest, v1.UploadResponse](
+			httpClient,
+			baseURL+FanfoldUploadProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("Upload")),
 			connect.WithClientOptions(opts...),
 		),
 		pollJobs: connect.NewClient[v1.PollJobsRequest, v1.AwaitJobsResponse](
@@ -1256,6 +1267,7 @@ type fanfoldClient struct {
 	work               *connect.Client[v1.WorkRequest, v1.WorkResponse]
 	pollWork           *connect.Client[v1.PollWorkRequest, v1.WorkResponse]
 	sendWork           *connect.Client[v1.SendWorkRequest, v1.WorkResponse]
+	upload             *connect.Client[v1.UploadRequest, v1.UploadResponse]
 	pollJobs           *connect.Client[v1.PollJobsRequest, v1.AwaitJobsResponse]
 	listWorkers        *connect.Client[v1.ListWorkersRequest, v1.ListWorkersResponse]
 	listQueues         *connect.Client[v1.ListQueuesRequest, v1.ListQueuesResponse]
@@ -1666,6 +1678,15 @@ func (c *fanfoldClient) PollWork(ctx context.Context, req *v1.PollWorkRequest) (
 // SendWork calls fanfold.v1.Fanfold.SendWork.
 func (c *fanfoldClient) SendWork(ctx context.Context, req *v1.SendWorkRequest) (*v1.WorkResponse, error) {
 	response, err := c.sendWork.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// Upload calls fanfold.v1.Fanfold.Upload.
+func (c *fanfoldClient) Upload(ctx context.Context, req *v1.UploadRequest) (*v1.UploadResponse, error) {
+	response, err := c.upload.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -2437,6 +2458,9 @@ type FanfoldHandler interface {
 	PollWork(context.Context, *v1.PollWorkRequest) (*v1.WorkResponse, error)
 	// SendWork delivers a session's reports and heartbeat, and responds with their acknowledgments.
 	SendWork(context.Context, *v1.SendWorkRequest) (*v1.WorkResponse, error)
+	// Upload takes a piece of a value that a report or a journal write will refer to. Its response
+	// renews the session's lease, as that of a heartbeat does.
+	Upload(context.Context, *v1.UploadRequest) (*v1.UploadResponse, error)
 	// PollJobs waits until at least one of the given jobs has finished, and returns those that have.
 	PollJobs(context.Context, *v1.PollJobsRequest) (*v1.AwaitJobsResponse, error)
 	ListWorkers(context.Context, *v1.ListWorkersRequest) (*v1.ListWorkersResponse, error)
@@ -2825,6 +2849,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		FanfoldSendWorkProcedure,
 		svc.SendWork,
 		connect.WithSchema(fanfoldMethods.ByName("SendWork")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldUploadHandler := connect.NewUnaryHandlerSimple(
+		FanfoldUploadProcedure,
+		svc.Upload,
+		connect.WithSchema(fanfoldMethods.ByName("Upload")),
 		connect.WithHandlerOptions(opts...),
 	)
 	fanfoldPollJobsHandler := connect.NewUnaryHandlerSimple(
@@ -3353,6 +3383,8 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldPollWorkHandler.ServeHTTP(w, r)
 		case FanfoldSendWorkProcedure:
 			fanfoldSendWorkHandler.ServeHTTP(w, r)
+		case FanfoldUploadProcedure:
+			fanfoldUploadHandler.ServeHTTP(w, r)
 		case FanfoldPollJobsProcedure:
 			fanfoldPollJobsHandler.ServeHTTP(w, r)
 		case FanfoldListWorkersProcedure:
@@ -3668,6 +3700,10 @@ func (UnimplementedFanfoldHandler) PollWork(context.Context, *v1.PollWorkRequest
 
 func (UnimplementedFanfoldHandler) SendWork(context.Context, *v1.SendWorkRequest) (*v1.WorkResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.SendWork is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) Upload(context.Context, *v1.UploadRequest) (*v1.UploadResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.Upload is not implemented"))
 }
 
 func (UnimplementedFanfoldHandler) PollJobs(context.Context, *v1.PollJobsRequest) (*v1.AwaitJobsResponse, error) {

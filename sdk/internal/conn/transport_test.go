@@ -42,25 +42,3 @@ func TestTransport_DiscardsTheRestOfAnAbandonedUpload(t *testing.T) {
 		t.Error("the connection was closed in order, which first delivers all that was written")
 	}
 }
-
-func TestTry_RepeatsALargeChunkOffTheSharedConnection(t *testing.T) {
-	const base = "http://node"
-	router := NewRouter(t.Context(), Config{URLs: []string{base}})
-	NewHTTPClient(router, HTTPConfig{})
-	router.notePath(base, false)
-	for _, test := range []struct {
-		n, size int
-		shared  bool
-	}{{0, 256 << 10, true}, {1, 100, true}, {1, 256 << 10, false}} {
-		err := router.Try(t.Context(), base, test.n, TryTimeout, test.size, func(ctx context.Context) error {
-			request, err := http.NewRequestWithContext(ctx, http.MethodPost, base, nil)
-			if shared := router.transport.choose(request) == router.transport.shared; shared != test.shared {
-				t.Errorf("try %d of %d bytes shares the connection: %v", test.n, test.size, shared)
-			}
-			return err
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-}
