@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"slices"
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -41,6 +42,9 @@ func (s *Stream) pushWait(ctx context.Context, r *request) error {
 func (s *Stream) Answer(a Acks) {
 	if len(a.Fences) == 0 {
 		return
+	}
+	if slices.ContainsFunc(a.Answers, func(a fsm.Answer) bool { return saysToWait(a.Refusal) }) {
+		s.session.Load().progress.noteUpload(s.e.mono()) // a finished attempt must outlast a full disk
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

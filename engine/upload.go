@@ -38,24 +38,20 @@ type Piece struct {
 func (s *Stream) Upload(ctx context.Context, p Piece) (have int, sum []byte, err error) {
 	have, sum, advanced, err := s.collect(ctx, p)
 	refusal, _ := errors.AsType[*fsm.Refusal](err)
-	isToldToWait := errors.Is(err, ErrOverloaded) || (refusal != nil && refusal.Code == fsm.CodeOverloaded)
+	isToldToWait := errors.Is(err, ErrOverloaded) || saysToWait(refusal)
 	isHeldUp := err != nil && ctx.Err() != nil
-	if advanced || isToldToWait || isHeldUp {
+	if (advanced && err == nil) || isToldToWait || isHeldUp {
 		s.session.Load().progress.noteUpload(s.e.mono())
 	}
 	return have, sum, err
 }
 
+func saysToWait(r *fsm.Refusal) bool { return r != nil && r.Code == fsm.CodeOverloaded }
+
 func (s *Stream) collect(ctx context.Context, p Piece) (have int, sum []byte, advanced bool, err error) {
 	e, isBlob := s.e, p.Size > fsm.ChunkBytes
 	if r := e.RefusesResult(isBlob); r != nil {
 		return 0, nil, false, r
-	}
-	stored := 0
-	if isBlob {
-		if stored, sum, err = e.cfg.Machine.UnclaimedBlob(p.ID); err != nil || stored >= p.Size {
-			return stored, sum, false, err
-		}
 	}
 	key := uploadKey{s.Session(), p.ID}
 	u, err := e.uploads.open(key, p.Size, e.mono())
@@ -67,6 +63,13 @@ func (s *Stream) collect(ctx context.Context, p Piece) (have int, sum []byte, ad
 		defer func() { <-u.busy }()
 	case <-ctx.Done():
 		return 0, nil, false, context.Cause(ctx)
+	}
+	stored := 0
+	if isBlob {
+		if stored, sum, err = e.cfg.Machine.UnclaimedBlob(p.ID); err != nil || stored >= p.Size {
+			e.uploads.remove(key)
+			return stored, sum, false, err
+		}
 	}
 	advanced = u.add(stored, p)
 	if isBlob {
@@ -110,8 +113,8 @@ func (u *partialValue) cost() int { return min(u.size, fsm.ChunkBytes) + uploadO
 
 // add appends what is new of a piece, and reports whether there was any. stored is the blob's size.
 func (u *partialValue) add(stored int, p Piece) bool {
-	if stored > u.start { // an earlier leader or an interrupted request has stored more
-		u.data = u.data[min(stored-u.start, len(u.data)):]
+	if stored != u.start { // an earlier leader or an interrupted request has stored more, or the blob has expired
+		u.data = nil
 		u.start = stored
 	}
 	known := u.start + len(u.data) - p.Offset

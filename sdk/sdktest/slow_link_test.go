@@ -307,7 +307,7 @@ func TestSlowLink_TheStepAfterAnUploadHasItsTimeout(t *testing.T) {
 		if err == nil {
 			_, err = job.Await(t.Context())
 		}
-		if took := time.Since(began); err == nil || !strings.Contains(err.Error(), "its limit") || took < 15*time.Second {
+		if took := time.Since(began); err == nil || !strings.Contains(err.Error(), "its timeout") || took < 15*time.Second {
 			t.Errorf("after %v, the job has the error %v, want the timeout of its second step", took, err)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -78,11 +79,14 @@ func sizeOfLargeValues(m *apiv1.JournalWrite) (size int) {
 func (q *journalQueue) upload(w *journalWrite) {
 	bare, u := w.msg, new(upload)
 	places := map[int]int{} // in u.docs, by the position in the write
-	for i, v := range valuesOf(bare) {
-		if len(v.GetInline()) > smallValue {
-			places[i] = len(u.docs)
-			u.docs = append(u.docs, v.Inline)
-			v.Inline = nil
+	// Blobs go first, because the leader keeps smaller values only for minutes.
+	for _, above := range []int{wire.MaxInline, smallValue} {
+		for i, v := range valuesOf(bare) {
+			if len(v.GetInline()) > above {
+				places[i] = len(u.docs)
+				u.docs = append(u.docs, v.Inline)
+				v.Inline = nil
+			}
 		}
 	}
 	u.finished = &apiv1.Finished{Fence: bare.Fence, Task: bare.Task, JournalWrite: bare.Sequence}

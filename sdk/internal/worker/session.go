@@ -219,6 +219,9 @@ func (s *session) receive(m *apiv1.WorkResponse) {
 	defer s.mu.Unlock()
 	for _, ack := range m.Acks {
 		s.oversized.noteAnswered(ack)
+		if !ack.Accepted && isTransient(ack.Code) {
+			s.uploader.noteWait()
+		}
 		if ack.JournalWrite != 0 {
 			s.journal.acknowledge(ack)
 		} else {

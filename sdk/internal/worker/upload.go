@@ -28,6 +28,8 @@ const (
 	maxPieces = conn.MaxUploads
 	// stallTTLs is for how many TTLs uploads may stand still. The leader has the same limit.
 	stallTTLs = 4
+	// versionOfUploads is the cluster version from which every node has the call.
+	versionOfUploads = 12
 )
 
 // upload is the large values of a report or a journal write, until that message is answered.
@@ -51,14 +53,15 @@ func (u *upload) isComplete() bool { return len(u.refs) == len(u.docs) }
 
 // uploader sends the pieces of a session's uploads. Guarded by session.mu.
 type uploader struct {
-	session  *session
-	window   window
-	all      map[fence]*upload
-	queue    []*upload         // the incomplete ones, oldest first
-	finished []*apiv1.Finished // unsent
-	advanced time.Time         // when the leader last took a piece, or the queue began to fill
-	pieces   int               // in flight
-	sending  int               // their bytes
+	session    *session
+	window     window
+	all        map[fence]*upload
+	queue      []*upload         // the incomplete ones, oldest first
+	finished   []*apiv1.Finished // unsent
+	advanced   time.Time         // when the leader last took a piece, or the queue began to fill
+	toldToWait time.Time         // see noteWait
+	pieces     int               // in flight
+	sending    int               // their bytes
 	// inline has the sizes of the values above smallValue that travel in unanswered messages.
 	inline      map[fence]int
 	inlineBytes int
@@ -156,8 +159,11 @@ func (up *uploader) take(m *apiv1.WorkRequest) {
 
 // timeLeft returns how long the uploads may still stand still.
 func (up *uploader) timeLeft() time.Duration {
-	return time.Until(up.advanced.Add(stallTTLs * up.session.lease.ttl))
+	return stallTTLs*up.session.lease.ttl - min(time.Since(up.advanced), time.Since(up.toldToWait))
 }
+
+// noteWait is called when a node answers that it has no leader or no room. A drain outlasts that.
+func (up *uploader) noteWait() { up.toldToWait = time.Now() }
 
 // sendPieces fills the window. The oldest upload comes first: side by side, all would finish late.
 func (up *uploader) sendPieces() {
@@ -191,15 +197,16 @@ type piece struct {
 	failures int    // before this request
 	load     int    // the unacknowledged bytes, with its own
 
-	sent    time.Time
-	timeout time.Duration
-	offset  int
-	ref     *apiv1.Value // once the value is complete
+	released bool
+	sent     time.Time
+	timeout  time.Duration
+	offset   int
+	ref      *apiv1.Value // once the value is complete
 }
 
 // send makes a request, and then the next ones. It runs without mu.
 func (up *uploader) send(u *upload, p *piece) {
-	s, size := up.session, len(p.request.Data)
+	s := up.session
 	base, err := up.exchange(u.ctx, p)
 	if err != nil && u.ctx.Err() == nil {
 		up.recover(u, p, base, err)
@@ -207,14 +214,22 @@ func (up *uploader) send(u *upload, p *piece) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	u.inFlight = false
-	up.pieces--
-	up.sending -= size
+	up.release(p)
 	if err == nil && u.ctx.Err() == nil {
 		up.acknowledge(u, p)
 	} else {
 		u.failures++
 	}
 	up.sendPieces()
+}
+
+// release frees a piece's part of the window, once.
+func (up *uploader) release(p *piece) {
+	if !p.released {
+		p.released = true
+		up.pieces--
+		up.sending -= len(p.request.Data)
+	}
 }
 
 func (up *uploader) exchange(ctx context.Context, p *piece) (base string, err error) {
@@ -231,7 +246,8 @@ func (up *uploader) exchange(ctx context.Context, p *piece) (base string, err er
 		}
 		return err
 	})
-	if connect.CodeOf(err) == connect.CodeUnimplemented { // the nodes were rolled back to 0.9
+	mayBeRelease09 := up.session.clusterVersion.Load() < versionOfUploads // as after a rollback
+	if mayBeRelease09 && connect.CodeOf(err) == connect.CodeUnimplemented {
 		p.sent = time.Time{} // that renews no lease
 		p.ref, err = client.Value(ctx, p.doc)
 	}
@@ -246,13 +262,20 @@ func (up *uploader) exchange(ctx context.Context, p *piece) (base string, err er
 func (up *uploader) recover(u *upload, p *piece, base string, err error) {
 	s, size := up.session, len(p.request.Data)
 	v := s.client.Classify(base, err)
-	_, isAnswered := s.worker.Errors.RejectionCode(v.Err)
+	code, isAnswered := s.worker.Errors.RejectionCode(v.Err)
 	s.mu.Lock()
 	switch {
 	case errors.Is(err, wire.ErrBodyTooLarge):
 		v.Final = !up.window.lowerMaxPiece(size)
 	case !isAnswered:
 		up.window.shrink(size)
+	}
+	if isTransient(code) {
+		up.noteWait()
+	}
+	if v.Final { // a proxy may reject only this value
+		up.release(p)
+		up.sendPieces()
 	}
 	stalled := time.Since(up.advanced)
 	s.mu.Unlock()
@@ -275,7 +298,7 @@ func (up *uploader) acknowledge(u *upload, p *piece) {
 	u.offset = p.offset
 	up.advanced = time.Now()
 	s.lease.extend(p.sent)
-	up.window.grow(len(p.request.Data), p.load, time.Since(p.sent), min(p.timeout/2, s.lease.ttl/5))
+	up.window.adjust(len(p.request.Data), p.load, time.Since(p.sent), min(p.timeout/2, s.lease.ttl/5))
 	if p.ref == nil {
 		return
 	}

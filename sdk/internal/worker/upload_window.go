@@ -21,16 +21,17 @@ type window struct {
 
 func newWindow() window { return window{size: largeValue, maxPiece: wire.MaxPiece} }
 
-// grow handles the acknowledgment of a piece that was sent with load bytes in flight, and should
+// adjust handles the acknowledgment of a piece that was sent with load bytes in flight, and should
 // have taken less than limit. The window at most doubles in a round trip. If most of it was unused,
 // the piece says nothing about a larger one.
-func (w *window) grow(piece, load int, took, limit time.Duration) {
-	spare := min(windowTime, limit) - took
-	if spare <= 0 || 2*load < w.size {
-		return
+func (w *window) adjust(piece, load int, took, limit time.Duration) {
+	speed := float64(min(windowTime, limit)) / float64(max(took, 1)) // 1 is as quick as necessary
+	switch {
+	case speed < 0.5:
+		w.size = max(int(speed*float64(w.size)), minWindow)
+	case speed > 1 && 2*load >= w.size:
+		w.size = min(w.size+int(min(speed-1, 1)*float64(piece)), maxWindow)
 	}
-	share := min(1, float64(spare)/float64(max(took, 1)))
-	w.size = min(w.size+int(share*float64(piece)), maxWindow)
 }
 
 // shrink handles a piece that got no answer.
