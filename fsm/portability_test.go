@@ -24,18 +24,20 @@ var notStored = []string{
 
 // harmless lists the uses that were checked, by file.
 var harmless = map[string]string{
-	"fsm/internal/dispatch/queue_settings.go": "float64",           // for metrics
-	"fsm/internal/cron/parse.go":              "strings.ToLower",   // a newer letter is invalid in either case
-	"fsm/internal/signals/link.go":            "unicode.IsControl", // Unicode never adds one
-	"fsm/internal/rarekeyindex/index.go":      "sort.Search",       // it has one result, which only readers use
-	"fsm/internal/store/rare_keys.go":         "sort.Search",       // the same
+	"fsm/internal/dispatch/queue_settings.go": "float64",                     // for metrics
+	"fsm/internal/cron/parse.go":              "strings.ToLower",             // a newer letter is invalid in either case
+	"fsm/internal/schedules/location.go":      "time.LoadLocationFromTZData", // it clears the cache
+	"fsm/internal/signals/link.go":            "unicode.IsControl",           // Unicode never adds one
+	"fsm/internal/rarekeyindex/index.go":      "sort.Search",                 // it has one result, which only readers use
+	"fsm/internal/store/rare_keys.go":         "sort.Search",                 // the same
 }
 
 var (
 	// unportable matches the names whose results depend on the Go release or the processor. Some
 	// processors fuse floating-point operations, and package sort leaves equal elements in any order.
 	unportable = regexp.MustCompile(`^(float(32|64)|json\.(Marshal|MarshalIndent|NewEncoder)|(unicode|regexp|sort)\.\w+|` +
-		`strconv\.(\w*Quote\w*|\w*Float|Is\w+)|(strings|bytes)\.(EqualFold|ToLower|ToUpper|ToTitle))$`)
+		`strconv\.(\w*Quote\w*|\w*Float|Is\w+)|(strings|bytes)\.(EqualFold|ToLower|ToUpper|ToTitle)|` +
+		`time\.LoadLocation\w*)$`)
 	quotingVerb = regexp.MustCompile(`%[-#.\d\[\]]*q`)
 )
 

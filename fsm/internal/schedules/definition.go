@@ -266,7 +266,7 @@ func (s *schedule) jobOptions(t *txn.Tx, tickMS int64) []byte {
 func (s *schedule) derive() (err error) {
 	s.loc = time.UTC
 	if len(s.zoneData) > 0 {
-		if s.loc, err = time.LoadLocationFromTZData(s.zone, s.zoneData); err != nil {
+		if s.loc, err = loadLocation(s.zone, s.zoneData); err != nil {
 			return err
 		}
 	}

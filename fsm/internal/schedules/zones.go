@@ -69,7 +69,7 @@ func SetZones(t *txn.Tx, c *fsmpb.SetZones) txn.Answer {
 			"at most %d time zones can be set, and only from cluster version %d", zonesMax, meta.VersionZones)
 	}
 	for _, z := range c.Zones {
-		if _, err := time.LoadLocationFromTZData(z.Name, z.Data); err != nil || z.Name == "" || len(z.Name) > 255 ||
+		if _, err := loadLocation(z.Name, z.Data); err != nil || z.Name == "" || len(z.Name) > 255 ||
 			len(z.Data) > zoneDataMax || z.Release == "" {
 			return txn.Reject(refusal.CodeInvalid, "the rules of time zone %.64q cannot be read: %v", z.Name, err)
 		}
