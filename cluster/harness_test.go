@@ -32,6 +32,8 @@ type world struct {
 	peers []Peer
 	nodes map[string]*testNode
 	calls time.Duration // timeout of a Raft call
+	// diverges says that the test gives its nodes different states on purpose.
+	diverges bool
 
 	mu         sync.Mutex
 	transports map[raft.ServerAddress]*raft.InmemTransport
@@ -60,6 +62,7 @@ func newWorld(t *testing.T, founders ...string) *world {
 		w.peers = append(w.peers, w.peer(id))
 	}
 	t.Cleanup(func() {
+		w.compareStates()
 		for _, n := range w.nodes {
 			w.stop(n.id)
 		}
@@ -128,6 +131,24 @@ func (w *world) open(id string, change ...func(*Config)) (*testNode, error) {
 	node, err := Open(cfg)
 	n.Node = node
 	return n, err
+}
+
+func (w *world) running() (all []*Node) {
+	for _, n := range w.nodes {
+		if n.run != nil && len(n.run) == 0 {
+			all = append(all, n.Node)
+		}
+	}
+	return all
+}
+
+func (w *world) compareStates() {
+	if w.diverges {
+		return
+	}
+	if err := CompareStates(w.running()); err != nil {
+		w.t.Error(err)
+	}
 }
 
 // stop ends a node's process.

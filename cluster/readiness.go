@@ -89,6 +89,9 @@ func (n *Node) Unready() string {
 	if _, leads := n.Leading(); !leads && !n.caughtUp.Load() {
 		return "the node has not caught up with the leader since it started"
 	}
+	if n.unchecked.Load() && len(n.otherMembers()) > 0 {
+		return "the node has not compared its state with the others' since it started"
+	}
 	if lag := n.unreadyLag(); lag > 0 {
 		return "the node lags " + humanize.Duration(lag) + " behind the others"
 	}
@@ -135,6 +138,10 @@ func (n *Node) catchUpAfterStart(ctx context.Context) error {
 		caughtUp, needsTarget := c.check(applied, time.Now())
 		if _, leads := n.Leading(); leads || caughtUp {
 			n.caughtUp.Store(true)
+			if n.unchecked.Load() {
+				n.checkAfterRestart(ctx)
+			}
+			n.unchecked.Store(false)
 			return nil
 		}
 		if leader, known := n.LeaderAPI(); known && needsTarget {

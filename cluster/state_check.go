@@ -10,6 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/statecheckrange"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
+	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -33,6 +34,8 @@ const (
 	stateCheckBytes = 32 << 20
 	// peerHashWait is how long a voter may take to reach the index and finish its hash.
 	peerHashWait = 30 * time.Second
+	// restartCheckWait limits the check that delays a restarted node's readiness.
+	restartCheckWait = 10 * time.Second
 	// maxPendingHashes limits the hashes that wait to be compared. Further ones are dropped: a
 	// node that replays its log computes many that its peers have long forgotten.
 	maxPendingHashes = 4
@@ -96,7 +99,7 @@ func (n *Node) requestStateChecks(ctx context.Context) error {
 			continue
 		}
 		wait, cancel := context.WithTimeout(ctx, peerHashWait)
-		if index, err := e.HashRange(wait, n.checks.nextRange(), n.cfg.stateCheckBytes); err == nil {
+		if index, err := n.HashNextRange(wait, e); err == nil {
 			n.NodeHash(wait, index) // the interval is a pause between checks, however slow the disk is
 		}
 		cancel()
@@ -111,13 +114,59 @@ func (n *Node) compareHashes(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case own := <-n.checks.pending:
-			if i := n.instance.Load(); i != nil {
-				servers := i.raft.GetConfiguration().Configuration().Servers
-				voters := slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
-				n.judgeHash(own, n.pollVoters(ctx, voters, own.HashResult))
-			}
+			n.judgeHash(own, n.pollVoters(ctx, own.HashResult))
 		}
 	}
+}
+
+// HashNextRange makes all replicas hash the next range, and returns the index at which they do.
+func (n *Node) HashNextRange(ctx context.Context, e *engine.Engine) (index uint64, err error) {
+	return e.HashRange(ctx, n.checks.nextRange(), n.cfg.stateCheckBytes)
+}
+
+// checkAfterRestart compares one range, and with it the counters, with the majority's. Otherwise a
+// node that has diverged would pass for ready until the next periodic check, and a rolling restart
+// would go on to stop a healthy one. It returns when there is a verdict, or none is possible.
+func (n *Node) checkAfterRestart(ctx context.Context) {
+	// An older leader would hash the whole state.
+	if n.cfg.StateCheckInterval <= 0 || len(n.otherMembers()) == 0 || n.Machine().Version() < fsm.VersionRestartCheck {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, restartCheckWait)
+	defer cancel()
+	index, err := n.requestCheck(ctx)
+	if err != nil {
+		n.logger.Debug("no state check after the restart", "error", err)
+		return
+	}
+	hash, known := n.NodeHash(ctx, index)
+	if !known {
+		return
+	}
+	if poll := n.pollVoters(ctx, fsm.HashResult{Index: index, Hash: hash}); poll.majority != "" && poll.majority != hash {
+		n.markDiverged(index, poll.different)
+	}
+}
+
+func (n *Node) requestCheck(ctx context.Context) (index uint64, err error) {
+	if e, leads := n.Leading(); leads {
+		return n.HashNextRange(ctx, e)
+	}
+	leader, known := n.LeaderAPI()
+	if !known {
+		return 0, engine.ErrNotLeader
+	}
+	res, err := n.client(leader).HashState(ctx, &apiv1.HashStateRequest{OneRange: true})
+	return res.GetIndex(), err
+}
+
+func (n *Node) voters() []raft.Server {
+	i := n.instance.Load()
+	if i == nil {
+		return nil
+	}
+	servers := slices.Clone(i.raft.GetConfiguration().Configuration().Servers)
+	return slices.DeleteFunc(servers, func(s raft.Server) bool { return s.Suffrage != raft.Voter })
 }
 
 // hashPoll is what the voters said of one index.
@@ -127,7 +176,8 @@ type hashPoll struct {
 }
 
 // pollVoters collects hashes until a majority agrees, or every voter has answered or timed out.
-func (n *Node) pollVoters(ctx context.Context, voters []raft.Server, own fsm.HashResult) (poll hashPoll) {
+func (n *Node) pollVoters(ctx context.Context, own fsm.HashResult) (poll hashPoll) {
+	voters := n.voters()
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	ctx, cancel := context.WithTimeout(ctx, peerHashWait)

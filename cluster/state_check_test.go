@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -46,6 +47,7 @@ func (w *checkedWorld) startChecked(id string) {
 // corrupt submits one job, whose input each of the given nodes stores differently. No counter
 // changes, so only the range that contains the job differs.
 func (w *checkedWorld) corrupt(ids ...string) {
+	w.diverges = true
 	for i, id := range ids {
 		w.faults[id].Store(new(string(rune('2' + i))))
 	}
@@ -243,5 +245,54 @@ func TestStateCheck_WritesNothingWhenItCannotCompare(t *testing.T) {
 			w.leader(c.ids...)
 			time.Sleep(5 * time.Second)
 		})
+	}
+}
+
+func TestStateCheck_ARestartedNodeIsNotReadyBeforeItsVerdict(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newCheckedWorld(t, "n1", "n2", "n3")
+		rarely := func(c *Config) { c.StateCheckInterval = time.Hour }
+		for _, id := range w.ids {
+			w.stop(id)
+			w.start(id, rarely)
+			w.until(id+" is ready", func() bool { return w.nodes[id].Unready() == "" })
+		}
+		leader := w.leader(w.ids...)
+		bad := w.others(leader.id)[0]
+		w.stop(bad)
+		w.submit(leader)
+		w.diverges = true
+		w.start(bad, rarely, func(c *Config) {
+			c.CheckInvariants = false
+			c.OnCommand = func(cmd *fsmpb.Command) {
+				if job := cmd.GetSubmitJob(); job != nil {
+					job.Input = &fsmpb.Value{Inline: []byte("2")}
+				}
+			}
+		})
+		w.until(bad+" is found out", func() bool {
+			if w.nodes[bad].Unready() == "" {
+				t.Fatalf("%s is ready", bad)
+			}
+			return w.nodes[bad].divergedAt() != 0
+		})
+	})
+}
+
+func TestCompareStates_NamesTheKeysAndKeepsTheLogs(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	var mismatch error
+	synctest.Test(t, func(t *testing.T) {
+		w := newCheckedWorld(t, "n1", "n2", "n3")
+		w.compareStates()
+		w.corrupt(w.others(w.leader(w.ids...).id)[0])
+		mismatch = CompareStates(w.running())
+	})
+	_, dir, hasLogs := strings.Cut(fmt.Sprint(mismatch), "logs are in ")
+	if !hasLogs || !strings.Contains(mismatch.Error(), "\nkey ") {
+		t.Fatalf("the error is %v, want keys and logs", mismatch)
+	}
+	if replay, err := ReplayLog(t.Context(), dir+"/n1", testLogger()); err != nil || replay.Commands < 13 {
+		t.Errorf("the replay gives %+v and %v, want all 13 submissions", replay, err)
 	}
 }

@@ -89,7 +89,8 @@ func TestDamage_ANodeThatLacksARecordStopsAndAcknowledgesNothing(t *testing.T) {
 					t.Fatal(err)
 				}
 				w.dropFirst(bad, c.tag)
-				damaged := w.start(bad, unchecked)
+				// The check after a restart finds such damage only if it is in the range that is compared.
+				damaged := w.start(bad, unchecked, func(c *Config) { c.StateCheckInterval = -1 })
 				healthy := w.others(damaged, ids...)
 				w.until("it is back", func() bool { return damaged.Unready() == "" })
 				if c.leads {

@@ -222,30 +222,31 @@ type (
 )
 
 const (
-	CodeExists         = refusal.CodeExists
-	CodeNotFound       = refusal.CodeNotFound
-	CodeInvalid        = refusal.CodeInvalid
-	CodeConflict       = refusal.CodeConflict
-	CodeTooLarge       = refusal.CodeTooLarge
-	CodeTypeMismatch   = refusal.CodeTypeMismatch
-	CodeStale          = refusal.CodeStale
-	CodeInternal       = refusal.CodeInternal
-	CodeNotEnded       = refusal.CodeNotEnded
-	CodeCanceled       = refusal.CodeCanceled
-	CodeOverloaded     = refusal.CodeOverloaded
-	CodeWebhookPaused  = refusal.CodeWebhookPaused
-	CodeQueueDraining  = refusal.CodeQueueDraining
-	CodeOverBudget     = refusal.CodeOverBudget
-	SaveMax            = worker.MaxCheckpointBytes
-	ChunkBytes         = job.ChunkBytes
-	VersionManageJobs  = meta.VersionManageJobs
-	VersionAnswers     = meta.VersionAnswers
-	VersionBreakpoints = meta.VersionBreakpoints
-	VersionConditions  = meta.VersionConditions
-	VersionMetricsRole = meta.VersionMetricsRole
-	VersionFinished    = meta.VersionFinished
-	VersionBounds      = meta.VersionBounds
-	VersionAudit       = meta.VersionAudit
+	CodeExists          = refusal.CodeExists
+	CodeNotFound        = refusal.CodeNotFound
+	CodeInvalid         = refusal.CodeInvalid
+	CodeConflict        = refusal.CodeConflict
+	CodeTooLarge        = refusal.CodeTooLarge
+	CodeTypeMismatch    = refusal.CodeTypeMismatch
+	CodeStale           = refusal.CodeStale
+	CodeInternal        = refusal.CodeInternal
+	CodeNotEnded        = refusal.CodeNotEnded
+	CodeCanceled        = refusal.CodeCanceled
+	CodeOverloaded      = refusal.CodeOverloaded
+	CodeWebhookPaused   = refusal.CodeWebhookPaused
+	CodeQueueDraining   = refusal.CodeQueueDraining
+	CodeOverBudget      = refusal.CodeOverBudget
+	SaveMax             = worker.MaxCheckpointBytes
+	ChunkBytes          = job.ChunkBytes
+	VersionManageJobs   = meta.VersionManageJobs
+	VersionAnswers      = meta.VersionAnswers
+	VersionBreakpoints  = meta.VersionBreakpoints
+	VersionConditions   = meta.VersionConditions
+	VersionMetricsRole  = meta.VersionMetricsRole
+	VersionFinished     = meta.VersionFinished
+	VersionRestartCheck = meta.VersionRestartCheck
+	VersionBounds       = meta.VersionBounds
+	VersionAudit        = meta.VersionAudit
 	// VersionDiskPause is the version from which SetDiskPause may be proposed.
 	VersionDiskPause = meta.VersionDiskPause
 

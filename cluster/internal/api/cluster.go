@@ -217,8 +217,8 @@ var _ = declare("HashState", policy{roles: authz.Operate, scope: authz.Cluster, 
 // HashState makes all replicas hash their state at one index, and returns the leader's hash.
 func (s *server) HashState(ctx context.Context, req *apiv1.HashStateRequest) (*apiv1.HashStateResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.HashState,
-		func(ctx context.Context, eng *engine.Engine, _ *apiv1.HashStateRequest) (*apiv1.HashStateResponse, error) {
-			index, err := eng.HashState(ctx)
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.HashStateRequest) (*apiv1.HashStateResponse, error) {
+			index, err := s.requestHash(ctx, eng, q)
 			if err != nil {
 				return nil, err
 			}
@@ -228,6 +228,13 @@ func (s *server) HashState(ctx context.Context, req *apiv1.HashStateRequest) (*a
 			}
 			return &apiv1.HashStateResponse{Index: index, Hash: hash}, nil
 		})
+}
+
+func (s *server) requestHash(ctx context.Context, eng *engine.Engine, q *apiv1.HashStateRequest) (uint64, error) {
+	if q.GetOneRange() {
+		return s.host.HashNextRange(ctx, eng)
+	}
+	return eng.HashState(ctx)
 }
 
 var _ = declare("NodeHash", policy{roles: authz.Read, scope: authz.Cluster})

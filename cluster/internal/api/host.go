@@ -36,6 +36,8 @@ type Host interface {
 	// FinishUpgrade raises the cluster's version to the newest that all members know, and returns
 	// it. Leader only.
 	FinishUpgrade(ctx context.Context, e *engine.Engine) (uint32, error)
+	// HashNextRange makes all replicas hash the range of the next periodic check. Leader only.
+	HashNextRange(ctx context.Context, e *engine.Engine) (index uint64, err error)
 	// NodeHash returns this node's state hash at an index. It waits until the hash is known or ctx
 	// ends.
 	NodeHash(ctx context.Context, index uint64) (hash string, known bool)

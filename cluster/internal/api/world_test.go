@@ -110,6 +110,10 @@ func (h *testHost) TransferLeadership(_ context.Context, to string) error {
 	return h.call("transfer %s", to)
 }
 
+func (h *testHost) HashNextRange(ctx context.Context, e *engine.Engine) (uint64, error) {
+	return e.HashState(ctx)
+}
+
 func (h *testHost) NodeHash(ctx context.Context, index uint64) (string, bool) {
 	for {
 		h.mu.Lock()

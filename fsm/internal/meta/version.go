@@ -197,7 +197,8 @@ const (
 	VersionFailingRuns   = Version12 // a job that keeps failing makes way for its schedule's next run
 	VersionDebounceOrder = Version12 // the debounced jobs of a key run one after another
 
-	VersionFinished = Version12 // MarkFinished and TimeOutTask.stalled_ms
+	VersionFinished     = Version12 // MarkFinished and TimeOutTask.stalled_ms
+	VersionRestartCheck = Version12 // a restarted node may ask for the hash of a range
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later

@@ -1994,6 +1994,7 @@ func (x *OverdueTimeout) GetKind() string {
 
 type HashStateRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	OneRange      bool                   `protobuf:"varint,1,opt,name=one_range,json=oneRange,proto3" json:"one_range,omitempty"` // hash only the range of the next periodic check; from cluster version 12
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2026,6 +2027,13 @@ func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use HashStateRequest.ProtoReflect.Descriptor instead.
 func (*HashStateRequest) Descriptor() ([]byte, []int) {
 	return file_v1_cluster_status_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *HashStateRequest) GetOneRange() bool {
+	if x != nil {
+		return x.OneRange
+	}
+	return false
 }
 
 type HashStateResponse struct {
@@ -2401,8 +2409,9 @@ const file_v1_cluster_status_proto_rawDesc = "" +
 	"\x0eOverdueTimeout\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x12\n" +
-	"\x04kind\x18\x03 \x01(\tR\x04kind\"\x12\n" +
-	"\x10HashStateRequest\"=\n" +
+	"\x04kind\x18\x03 \x01(\tR\x04kind\"/\n" +
+	"\x10HashStateRequest\x12\x1b\n" +
+	"\tone_range\x18\x01 \x01(\bR\boneRange\"=\n" +
 	"\x11HashStateResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\"@\n" +

@@ -62,6 +62,10 @@ var Fields = NewTable(
 		Feature: "a worker that sends it has seen the version",
 	},
 	Row{
+		Fields: []string{"HashStateRequest.one_range"}, Since: 12, Before: Reject,
+		Feature: "the hash of one range",
+	},
+	Row{
 		Fields: []string{"WorkRequest.finished"}, Since: 12, Before: Drop,
 		Feature: "finished attempts",
 	},
