@@ -141,3 +141,11 @@ func TestDisk_FollowsLinksOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestMatchName_TellsBytesApartThatAreNotUTF8(t *testing.T) {
+	for pattern, want := range map[string]bool{"a\xff*": true, "a?b": true, "a\xfe*": false, "a\uFFFD*": false} {
+		if got := matchName(pattern, "a\xffb"); got != want {
+			t.Errorf("%q: got %t, want %t", pattern, got, want)
+		}
+	}
+}

@@ -18,12 +18,14 @@
 package glob
 
 import (
+	"regexp"
 	"slices"
 	"strings"
-	"unicode"
+	"sync"
 	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
+	"mvdan.cc/sh/v3/pattern"
 )
 
 const (
@@ -124,105 +126,60 @@ func matchPath(pattern []string, path string) bool {
 }
 
 // matchName matches one path element.
-func matchName(pattern, name string) bool {
-	if hidden(pattern, name) {
+func matchName(element, name string) bool {
+	if hidden(element, name) {
 		return false
 	}
-	pattern, name = norm.NFC.String(pattern), norm.NFC.String(name)
-	p, n, starP, starN := 0, 0, -1, 0
-	for n < len(name) {
-		if p < len(pattern) && pattern[p] == '*' {
-			p++
-			starP, starN = p, n
-			continue
+	element, name = normalized(element), normalized(name)
+	if strings.ContainsAny(element, wildcards) {
+		if expression := compile(element); expression != nil {
+			return expression.MatchString(name)
 		}
-		r, size := nextRune(name[n:])
-		if width, ok := matchRune(pattern[p:], r); ok {
-			p, n = p+width, n+size
-			continue
-		}
-		if starP < 0 {
-			return false
-		}
-		_, size = nextRune(name[starN:])
-		starN += size
-		p, n = starP, starN
 	}
-	return strings.Trim(pattern[p:], "*") == ""
+	return element == name
 }
 
-// nextRune decodes the first rune of s. It maps each invalid byte to a distinct value above
-// unicode.MaxRune.
-func nextRune(s string) (rune, int) {
-	r, size := utf8.DecodeRuneInString(s)
-	if r == utf8.RuneError && size == 1 {
-		r = unicode.MaxRune + 1 + rune(s[0])
+// normalized composes accents, and gives each byte that is not UTF-8 a private-use character of its
+// own, because a regular expression could not tell those bytes apart.
+func normalized(name string) string {
+	const privateUse = 0x10ff00 - 0x80
+	if utf8.ValidString(name) {
+		return norm.NFC.String(name)
 	}
-	return r, size
+	var text strings.Builder
+	for i, r := range name {
+		if r == utf8.RuneError && !strings.HasPrefix(name[i:], "\uFFFD") {
+			r = privateUse + rune(name[i])
+		}
+		text.WriteRune(r)
+	}
+	return norm.NFC.String(text.String())
 }
 
-// literalRune is like nextRune, but resolves a backslash.
-func literalRune(s string) (rune, int) {
-	if len(s) > 1 && s[0] == '\\' {
-		r, size := nextRune(s[1:])
-		return r, size + 1
-	}
-	return nextRune(s)
-}
+// unicodeClasses widens the classes that regexp limits to ASCII.
+var unicodeClasses = strings.NewReplacer("[:alpha:]", `\pL`, "[:upper:]", `\p{Lu}`, "[:lower:]", `\p{Ll}`,
+	"[:alnum:]", `\pL\p{Nd}`, "[:punct:]", `\pP\pS`, "[:graph:]", `\pL\pM\pN\pP\pS`, "[:print:]", `\pL\pM\pN\pP\pS `)
 
-// matchRune matches the first item of a pattern, and returns that item's length.
-func matchRune(pattern string, r rune) (width int, ok bool) {
-	switch {
-	case pattern == "":
-		return 0, false
-	case pattern[0] == '?':
-		return 1, true
-	case pattern[0] == '[':
-		if width, ok := matchSet(pattern, r); width > 0 {
-			return width, ok
-		}
-	}
-	want, width := literalRune(pattern)
-	return width, want == r
-}
+// compiled caches the expressions of elements, since each is matched against every name of a listing.
+var compiled = struct {
+	sync.Mutex
+	all map[string]*regexp.Regexp
+}{all: map[string]*regexp.Regexp{}}
 
-var classes = map[string]func(rune) bool{
-	"alpha": unicode.IsLetter, "upper": unicode.IsUpper, "lower": unicode.IsLower,
-	"space": unicode.IsSpace, "cntrl": unicode.IsControl, "print": unicode.IsPrint,
-	"digit":  func(r rune) bool { return '0' <= r && r <= '9' },
-	"xdigit": func(r rune) bool { return unicode.Is(unicode.ASCII_Hex_Digit, r) },
-	"alnum":  func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) },
-	"blank":  func(r rune) bool { return r == ' ' || r == '\t' },
-	"graph":  func(r rune) bool { return r != ' ' && unicode.IsPrint(r) },
-	"punct":  func(r rune) bool { return unicode.IsPunct(r) || unicode.IsSymbol(r) },
-}
-
-// matchSet matches a bracket expression. Its width is 0 if the bracket is never closed.
-func matchSet(pattern string, r rune) (width int, ok bool) {
-	i := 1
-	negated := i < len(pattern) && (pattern[i] == '!' || pattern[i] == '^')
-	if negated {
-		i++
+// compile returns nil for an element that is not a valid pattern, such as [z-a].
+func compile(element string) *regexp.Regexp {
+	compiled.Lock()
+	defer compiled.Unlock()
+	expression, known := compiled.all[element]
+	if known {
+		return expression
 	}
-	for first := i; i < len(pattern); {
-		if pattern[i] == ']' && i > first {
-			return i + 1, ok != negated
-		}
-		if rest, isClass := strings.CutPrefix(pattern[i:], "[:"); isClass {
-			if class, _, closed := strings.Cut(rest, ":]"); closed {
-				ok = ok || (classes[class] != nil && classes[class](r))
-				i += len(class) + len("[::]")
-				continue
-			}
-		}
-		low, size := literalRune(pattern[i:])
-		high := low
-		i += size
-		if i+1 < len(pattern) && pattern[i] == '-' && pattern[i+1] != ']' {
-			high, size = literalRune(pattern[i+1:])
-			i += 1 + size
-		}
-		ok = ok || (low <= r && r <= high)
+	if text, err := pattern.Regexp(element, pattern.EntireString); err == nil {
+		expression, _ = regexp.Compile(unicodeClasses.Replace(text))
 	}
-	return 0, false
+	if len(compiled.all) > 2*maxAlternatives {
+		clear(compiled.all)
+	}
+	compiled.all[element] = expression
+	return expression
 }
