@@ -69,6 +69,21 @@ func (c *Client) seal(doc []byte) ([]byte, error) {
 	return s.list(nil, doc)
 }
 
+// retain keeps what the codec has stored for a sealed document for as long as the job exists. A
+// failure is only logged, because the value has a minimum lifetime of its own.
+func (c *Client) retain(job string, exists bool, doc []byte) {
+	if c.cfg.Codec == nil || dataPackage == nil || job == "" {
+		return
+	}
+	asked := c
+	if !exists {
+		asked = nil
+	}
+	if err := dataPackage.RetainEncoded(asked, c.cfg.Codec, job, doc); err != nil {
+		c.log.Warn("cannot retain a large value; it may be deleted before its job", "job", job, "error", err.Error())
+	}
+}
+
 func (c *Client) sealOne(doc, salt []byte) ([]byte, error) {
 	e, err := c.cfg.Codec.Encode(doc, salt)
 	if err != nil {

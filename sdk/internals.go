@@ -38,6 +38,10 @@ type dataHooks interface {
 	SummarizeInputs(ctx context.Context, input any) string
 	// ExampleOf returns an example input for a type of package data, or "".
 	ExampleOf(t reflect.Type) string
+	// RetainEncoded keeps what a codec has stored for a document for as long as a job exists. c is nil
+	// if the job does not exist yet. CodecChore returns the chore that releases it, or nil.
+	RetainEncoded(c *Client, codec Codec, job string, doc []byte) error
+	CodecChore(codec Codec) *Chore
 	// CheckResult logs the warnings about a job that a client has awaited. result points to its
 	// result, and hasData reports that its input or result can hold a source or a table.
 	CheckResult(ctx context.Context, c *Client, log *slog.Logger, job string, result any, hasData bool)

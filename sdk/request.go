@@ -62,6 +62,7 @@ func (to Recipient) sendRequest(ctx context.Context, c *Client, q *apiv1.SendSig
 		res, err := api.SendSignal(ctx, q)
 		if err == nil {
 			id = res.GetRequest()
+			c.retain(res.GetId(), true, q.Value)
 		}
 		return err
 	})

@@ -226,7 +226,8 @@ func (c *Client) sendSignal(ctx context.Context, name string, to Recipient, typ,
 		o(q)
 	}
 	return c.mutate(ctx, "signal "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.SendSignal(ctx, q)
+		res, err := api.SendSignal(ctx, q)
+		c.retain(res.GetId(), true, doc)
 		return err
 	}, nil)
 }

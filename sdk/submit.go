@@ -142,6 +142,7 @@ func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOpt
 	if err != nil {
 		return nil, err
 	}
+	c.retain(s.job.Id, false, doc)
 	var input *apiv1.Value
 	if s.deferred {
 		input = &apiv1.Value{Inline: doc}
@@ -154,6 +155,7 @@ func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOpt
 		if s.job.Signal.Value, err = c.seal(s.job.Signal.Value); err != nil {
 			return nil, err
 		}
+		c.retain(s.job.Id, false, s.job.Signal.Value)
 	}
 	if err := s.checkUTF8(); err != nil {
 		return nil, err

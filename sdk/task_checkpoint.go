@@ -108,7 +108,10 @@ func encodeSaved(a *worker.Attempt, v any) ([]byte, error) {
 	if err != nil {
 		return nil, Permanent(&CodecError{What: "checkpoint", Type: reflect.TypeOf(v).String(), Err: err})
 	}
-	return ownerOf(a).client.seal(doc)
+	client := ownerOf(a).client
+	doc, err = client.seal(doc)
+	client.retain(a.Assignment().GetJob(), true, doc)
+	return doc, err
 }
 
 func decodeSaved(ctx context.Context, a *worker.Attempt, doc []byte, into any) error {

@@ -361,12 +361,16 @@ func (t *taskDef) withChore(chore *Chore) *taskDef {
 func (w *Worker) startChores(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var all sync.WaitGroup
-	started := map[*Chore]bool{}
+	chores := map[*Chore]bool{}
 	for _, task := range w.tasks {
-		if task.chore != nil && !started[task.chore] {
-			started[task.chore] = true
-			all.Go(func() { w.repeat(ctx, task.chore) })
-		}
+		chores[task.chore] = true
+	}
+	if dataPackage != nil {
+		chores[dataPackage.CodecChore(w.app.cfg.Codec)] = true
+	}
+	delete(chores, nil)
+	for chore := range chores {
+		all.Go(func() { w.repeat(ctx, chore) })
 	}
 	return func() {
 		cancel()

@@ -29,6 +29,8 @@ func (c workerClient) Seal(doc []byte) ([]byte, error) { return c.seal(doc) }
 
 func (c workerClient) SealWhole(list []byte) ([]byte, error) { return c.sealWhole(list) }
 
+func (c workerClient) Retain(job string, sealed []byte) { c.retain(job, true, sealed) }
+
 func (c workerClient) UntilClosed(ctx context.Context) (context.Context, context.CancelFunc) {
 	return c.untilClosed(ctx)
 }

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"io"
 	"math"
+	"path"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -30,8 +33,8 @@ import (
 type LargeValues struct {
 	// Above is the size in bytes of JSON from which a value is offloaded. Default 64 KiB.
 	Above int
-	// Keep is how long a value is kept after it was last written, in whole days. A job that needs
-	// it later fails. Default 30 days.
+	// Keep is the least time for which a value is kept after it was last written, in whole days.
+	// It is also kept for as long as a job that has it exists. Default 30 days.
 	Keep time.Duration
 	// Codec optionally encodes all values, including offloaded ones.
 	Codec sdk.Codec
@@ -129,7 +132,7 @@ func (l *LargeValues) Decode(e sdk.Encoded) ([]byte, error) {
 	return l.Codec.Decode(inner)
 }
 
-// sweep deletes expired values, at most once per sweepEvery.
+// sweep deletes the expired values that no job uses, at most once per sweepEvery.
 func (l *LargeValues) sweep(ctx context.Context, store Store) error {
 	now := time.Now()
 	l.mu.Lock()
@@ -141,6 +144,7 @@ func (l *LargeValues) sweep(ctx context.Context, store Store) error {
 	if !due {
 		return nil
 	}
+	used := sync.OnceValues(func() (map[string]bool, error) { return usedValues(ctx, store) })
 	for e, err := range store.List(ctx, mapreduce.LargeDir) {
 		if err != nil {
 			return err
@@ -150,9 +154,79 @@ func (l *LargeValues) sweep(ctx context.Context, store Store) error {
 		if err != nil || int(now.Sub(e.Changed)/day) < n || !mapreduce.IsOwnFile(e.Name) {
 			continue
 		}
-		if err := store.Remove(ctx, e.Name); err != nil {
+		hashes, err := used()
+		if err == nil && !hashes[path.Base(e.Name)] {
+			err = store.Remove(ctx, e.Name)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// A job that has a large value marks it with an empty file in its own directory. That directory is
+// deleted after the job, so the value needs no holds of its own.
+const usesDir = "large/"
+
+// usedValues returns the hashes of the values that jobs have marked.
+func usedValues(ctx context.Context, store Store) (map[string]bool, error) {
+	hashes := map[string]bool{}
+	for e, err := range store.List(ctx, mapreduce.JobsDir) {
+		if err != nil {
+			return nil, err
+		}
+		if hash, found := strings.CutPrefix(e.Name, mapreduce.JobDir(mapreduce.OwnerOf(e.Name))+usesDir); found {
+			hashes[hash] = true
+		}
+	}
+	return hashes, nil
+}
+
+// largeReference matches the JSON of what Encode returns, and captures its Data.
+var largeReference = regexp.MustCompile(`"\$encoded":"` + largeCodec + `","key":"(?:[^"\\]|\\.)*","data":"([^"]*)"`)
+
+// CodecChore returns the chore that deletes the marks of purged jobs, or nil for another codec.
+func (hooks) CodecChore(codec sdk.Codec) *sdk.Chore {
+	if _, isLarge := codec.(*LargeValues); isLarge {
+		return Sweeping
+	}
+	return nil
+}
+
+// RetainEncoded marks the large values in a document as used by a job.
+func (hooks) RetainEncoded(c *sdk.Client, codec sdk.Codec, job string, doc []byte) error {
+	if _, isLarge := codec.(*LargeValues); !isLarge {
+		return nil
+	}
+	for _, match := range largeReference.FindAllSubmatch(doc, -1) {
+		name, _ := base64.StdEncoding.DecodeString(string(match[1]))
+		mark := mapreduce.JobDir(job) + usesDir + path.Base(string(name))
+		if key := (holdKey{job: job, dir: mark}); mapreduce.IsOwnFile(mark) && !recentHolds.has(key) {
+			if err := writeMark(c, job, mark); err != nil {
+				return err
+			}
+			recentHolds.add(key)
+		}
+	}
+	return nil
+}
+
+func writeMark(c *sdk.Client, job, mark string) error {
+	address, err := Address()
+	if err != nil {
+		return err
+	}
+	blobs, err := Open(address)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), largeWait)
+	defer cancel()
+	// The next sweep adds a hold that is missing, as for a job that is only about to be submitted.
+	if key := (holdKey{job: job, dir: usesDir}); c != nil && !recentHolds.has(key) {
+		_ = holdFor(ctx, c, blobs, job, job)
+		recentHolds.add(key)
+	}
+	return store.WriteFile(ctx, blobs, mark, nil, true)
 }

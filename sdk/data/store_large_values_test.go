@@ -150,3 +150,41 @@ func TestLargeValues_GoWhenTheirTimeIsOver(t *testing.T) {
 		t.Errorf("there are %v", left)
 	}
 }
+
+func TestLargeValues_LiveAsLongAsTheirJob(t *testing.T) {
+	dir := store(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := sdktest.NewCluster(t, 1)
+		c.ConfigureClients(func(cfg *sdk.ClientConfig) { cfg.Codec = &data.LargeValues{Above: 100} })
+		// expire returns how many values remain once all are older than Keep.
+		expire := func() int {
+			old := time.Now().Add(-31 * 24 * time.Hour)
+			_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error { return os.Chtimes(path, old, old) })
+			if _, err := (&data.LargeValues{Above: 1}).Encode([]byte(`"starts a sweep"`), nil); err != nil {
+				t.Fatal(err)
+			}
+			return len(stored(t, dir)) - 1
+		}
+		job, err := merge.Submit(t.Context(), c.Client(), []table{{Text: strings.Repeat("a", 200)}, {Text: "b"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n := expire(); n != 1 {
+			t.Errorf("a waiting job keeps %d values, want its input", n)
+		}
+		c.StartWorker(sdk.WorkerConfig{}, merge)
+		if got, err := job.Await(t.Context()); err != nil || len(got.Text) != 201 {
+			t.Fatalf("got %d bytes, %v", len(got.Text), err)
+		}
+		if n := expire(); n != 2 {
+			t.Errorf("a finished job keeps %d values, want its input and result", n)
+		}
+		if err := c.Client().Purge(t.Context(), job.ID()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(data.Sweeping.Every + time.Minute)
+		if n := expire(); n != 0 {
+			t.Errorf("a purged job keeps %d values", n)
+		}
+	})
+}

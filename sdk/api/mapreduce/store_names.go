@@ -22,6 +22,7 @@ import (
 //	jobs/JOB/STEP/scan-N, tmp/...           the intermediate files of a MapReduce
 //	jobs/JOB/map/in/HASH, map/out/FENCE     the inputs and reports of `fanfold map --remote`
 //	jobs/JOB/files/N, files/names           the files that `fanfold mapreduce --remote` ships
+//	jobs/JOB/large/SHA256                   an empty file: the job has this large value
 //	jobs/JOB/held/CLUSTER.NAMESPACE.HOLDER  an empty file: job HOLDER needs the files of JOB
 //	reuse/NAME/HASH, HASH-ULID, settings    a cache
 //	large/DAYS/SHA256                       a large value
@@ -69,6 +70,7 @@ var forms = []struct {
 	{dir: jobDir + `map/in/`, base: hash},
 	{dir: jobDir + `map/out/`, base: `[0-9a-f]{16}`},
 	{dir: jobDir + `files/`, base: `0|[1-9]\d{0,4}|names`},
+	{dir: jobDir + LargeDir, base: `[0-9a-f]{64}`, shortened: `[0-9a-f]{40}`},
 	{dir: jobDir + heldDir, base: `[^./]+\.[0-9a-f]{16}\.` + anyULID, shortened: `[0-9a-f]+\.[0-9A-Za-z.]+`},
 	{dir: CacheDir + `([^/]*/)?`, base: `settings|` + hash + `(-` + anyULID + `)?`, shortened: hash + `-[0-9a-z]{7}`},
 	{dir: LargeDir + `[1-9]\d{0,5}/`, base: `[0-9a-f]{64}`, shortened: `[0-9a-f]{40}`},
@@ -93,7 +95,7 @@ var (
 		return all
 	})
 	ownDir = sync.OnceValue(func() *regexp.Regexp {
-		return whole(jobDir + `(held/|files/|map/(in/|out/)?)?|` + stepDir + `(tmp/)?`)
+		return whole(jobDir + `(held/|files/|large/|map/(in/|out/)?)?|` + stepDir + `(tmp/)?`)
 	})
 )
 

@@ -77,6 +77,7 @@ func (a *Attempt) sendValues(r streams.Request) error {
 		if err != nil {
 			return err
 		}
+		s.client.Retain(a.msg.Job, values)
 		q.Batches = append(q.Batches, &apiv1.StreamBatch{
 			Name: b.Name, Values: values, TopLevel: true, Saves: b.Saves, SubStep: b.SubStep, Owner: b.Owner,
 		})

@@ -139,7 +139,8 @@ func (a *Attempt) do() (result []byte, err error) {
 			return nil, &transferError{err: err}
 		}
 	}
-	a.msg.Input = nil // let the handler's copy be the only reference
+	a.msg.Input = nil                         // let the handler's copy be the only reference
+	a.session.client.Retain(a.msg.Job, input) // it may come from another job, as in a fork
 	if input, err = a.session.client.Unseal(input); err != nil {
 		return nil, err // another worker may have the key
 	}

@@ -53,6 +53,8 @@ type Client interface {
 	Seal(doc []byte) ([]byte, error)
 	SealWhole(list []byte) ([]byte, error)
 	Unseal(doc []byte) ([]byte, error)
+	// Retain keeps what the codec has stored for a sealed document for as long as the job exists.
+	Retain(job string, sealed []byte)
 }
 
 // Verdict is what an error means for the next try.

@@ -115,6 +115,7 @@ func (f *functionAttempt) SetReplaying(on bool) { f.replaying.Store(on) }
 func (f *functionAttempt) Describe(err error) *apiv1.Failure { return f.Worker().describe(err) }
 
 func (f *functionAttempt) Unseal(doc []byte) ([]byte, error) {
+	f.session.client.Retain(f.msg.Job, doc)
 	return f.session.client.Unseal(doc)
 }
 
@@ -194,6 +195,7 @@ func (f *functionAttempt) Store(doc []byte) (*apiv1.Value, error) {
 	if err != nil {
 		return nil, err
 	}
+	f.session.client.Retain(f.msg.Job, doc)
 	v, err := f.value(doc)
 	if errors.Is(err, sdkerr.ErrTooLarge) {
 		err = fmt.Errorf("%w: %w", replay.ErrRejected, err)

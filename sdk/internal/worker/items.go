@@ -146,6 +146,7 @@ func (a *Attempt) itemOutcome(result []byte, err error) ([]byte, *apiv1.Report) 
 		if result, err = a.session.client.Seal(result); err != nil {
 			return nil, a.outcome(nil, err)
 		}
+		a.session.client.Retain(a.msg.Job, result)
 	}
 	return result, nil
 }

@@ -30,6 +30,7 @@ func (a *Attempt) outcome(result []byte, err error) *apiv1.Report {
 	}
 	if err == nil && !a.msg.Open {
 		result, err = a.session.client.Seal(result)
+		a.session.client.Retain(a.msg.Job, result)
 	}
 	if err == nil {
 		value, verr := a.value(result)
