@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
@@ -28,7 +27,7 @@ func InputFile(ctx context.Context) File {
 	return newFile(p.Path, p.Stamp.Size)
 }
 
-// Open opens the file, and decompresses it if its name ends in .gz or .zst. Other archives are the
+// Open opens the file, and decompresses gzip, zstd, bzip2 and xz, whatever its name. Archives are the
 // mapper's to read. In a mapper, reading fails with [ErrChanged] if the file has changed since the
 // job began.
 func (f File) Open(ctx context.Context) (io.ReadCloser, error) {
@@ -36,15 +35,7 @@ func (f File) Open(ctx context.Context) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	var plain io.ReadCloser
-	switch name := f.name(); {
-	case strings.HasSuffix(name, ".gz"):
-		plain, err = textformat.Gunzip(file)
-	case strings.HasSuffix(name, ".zst"):
-		plain, err = textformat.Unzstd(file)
-	default:
-		return file, nil
-	}
+	plain, err := textformat.Decompress(file)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("read %s: %w", f.Path, err), file.Close())
 	}

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -22,14 +23,17 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
-// Workers may have an outdated copy of a local input. Inputs that only they have must work too, so a
-// difference from the submitter's files is a warning. The submitter's summary travels in a header,
-// because in the input it would change unique keys.
+// Workers may have an outdated copy of a local input, which would give a partial result. So a job
+// fails if its worker lacks a file that the submitter saw. Inputs that only the workers have, and
+// files that arrive later, are read. The submitter's summary travels in a header, because in the
+// input it would change unique keys.
 
 const (
 	maxSummaries = 16
 	// summarizedContents is of how many files a summary covers both ends, besides name and size.
 	summarizedContents = 64
+	// summarizedNames is how many names a summary can tell to be missing among other files.
+	summarizedNames = 8
 	// checkTimeout limits what the checks add to Submit and Await.
 	checkTimeout = 2 * time.Second
 )
@@ -46,6 +50,8 @@ type summary struct {
 	Files int    `json:"files"`
 	Hash  uint64 `json:"hash"`
 	Taken int64  `json:"taken"` // Unix milliseconds
+	// Names has the hashes of some names, from the last one down at equal distances.
+	Names []uint32 `json:"names,omitempty"`
 }
 
 func summarize(files []Entry) summary {
@@ -60,7 +66,30 @@ func summarize(files []Entry) summary {
 			_ = file.Close()
 		}
 	}
-	return summary{Files: len(files), Hash: sum.Sum64()}
+	s := summary{Files: len(files), Hash: sum.Sum64()}
+	for i := len(files) - 1; i >= 0; i -= (len(files) + summarizedNames - 1) / summarizedNames {
+		s.Names = append(s.Names, nameHash(files[i].Name))
+	}
+	return s
+}
+
+func nameHash(name string) uint32 { return uint32(xxhash.Sum64String(name)) }
+
+// isMissingFrom reports whether a worker's files lack one of the summarized ones, or its version.
+func (s summary) isMissingFrom(found []listedFile) bool {
+	files, names, newest := make([]Entry, len(found)), map[uint32]bool{}, int64(0)
+	for i, f := range found {
+		files[i] = Entry{Name: string(f.Name), Size: f.Stamp.Size}
+		names[nameHash(files[i].Name)] = true
+		newest = max(newest, f.Stamp.Changed)
+	}
+	if len(files) < s.Files || slices.ContainsFunc(s.Names, func(name uint32) bool { return !names[name] }) {
+		return true
+	}
+	// Files that were written since the submission, such as logs, are not outdated. The clock of a
+	// file system may lag by a tick.
+	written := newest/1e6 >= s.Taken-10
+	return len(files) == s.Files && !written && summarize(files).Hash != s.Hash
 }
 
 // SummarizeInputs returns the summaries of the local inputs that this machine has, by the hash of
@@ -90,34 +119,23 @@ func (hooks) SummarizeInputs(ctx context.Context, input any) string {
 	return string(doc)
 }
 
-// countDiffering returns how many inputs differ from the submitter's, including those of the tables
-// that the job reads. found has this worker's files for each input.
-func countDiffering(ctx context.Context, source sourceSpec, found [][]listedFile) (n int64) {
-	jsontype.Visit(source, func(t Stored) { n = max(n, t.Counters.InputsDiffering) })
+// checkSubmittedFiles fails if this worker lacks files that the submitter saw. found has its files
+// for each input.
+func checkSubmittedFiles(ctx context.Context, source sourceSpec, found [][]listedFile) error {
 	var submitted map[uint64]summary
 	headers := worker.AttemptOf(ctx, "Headers").Assignment().Headers
 	if json.Unmarshal([]byte(headers[worker.SummaryHeader]), &submitted) != nil {
-		return n
+		return nil
 	}
 	for i, in := range source.Inputs {
 		theirs, ok := submitted[xxhash.Sum64String(in.Pattern)]
-		if !ok {
-			continue
-		}
-		files, newest := make([]Entry, len(found[i])), int64(0)
-		for j, f := range found[i] {
-			files[j], newest = Entry{Name: string(f.Name), Size: f.Stamp.Size}, max(newest, f.Stamp.Changed)
-		}
-		// Files that were written since the submission, such as logs, are not outdated. The clock
-		// of a file system may lag by a tick.
-		newer := len(files) >= theirs.Files && newest/1e6 >= theirs.Taken-10
-		if !newer && summarize(files).Hash != theirs.Hash {
-			n++
-			sdk.Log(ctx).Warn("this worker's files differ from those that the submitter saw, so the result may be partial or outdated",
-				"pattern", in.Pattern, "files", len(files), "submitted", theirs.Files, "machine", machineOf(in.Pattern))
+		if ok && in.Listing == "" && theirs.isMissingFrom(found[i]) {
+			const text = "some of the %d files that the submitter saw for %s are missing or outdated on %s, " +
+				"which has %d: update them there, or submit the job again if they were removed on purpose"
+			return sdk.Permanent(fmt.Errorf(text, theirs.Files, in.Pattern, machineOf(in.Pattern), len(found[i])))
 		}
 	}
-	return n
+	return nil
 }
 
 // machineOf returns the name of this machine if path is local.
@@ -142,11 +160,6 @@ func (hooks) CheckResult(
 	}
 	log = log.With("job", job)
 	total := familyCounters(ctx, client, log, job, result)
-	if total.InputsDiffering > 0 {
-		log.Warn("the workers' input files differ from those that the submitter saw, " +
-			"so the result may be partial or outdated; `fanfold job logs` has the patterns")
-		total.InputsDiffering = 0
-	}
 	fieldloss.Log(log, total.Notices())
 }
 

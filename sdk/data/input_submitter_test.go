@@ -33,47 +33,52 @@ func loggingClient(t *testing.T, c *sdktest.Cluster) (*sdk.Client, func() string
 	}
 }
 
-func TestAwait_WarnsIfWorkersHaveOtherFiles(t *testing.T) {
+func TestPlan_FailsIfTheWorkerLacksAFileOfTheSubmitter(t *testing.T) {
 	store(t)
 	differing := durable.Define("differing", func(ctx context.Context, in data.Source[string]) (int64, error) {
 		if len(sdk.Headers(ctx)) > 0 {
 			t.Errorf("the task has the headers %v", sdk.Headers(ctx))
 		}
 		table, err := durable.Call(ctx, words, in)
-		return table.Counters.InputsDiffering, err
+		return table.Rows, err
 	})
 	for name, c := range map[string]struct {
 		submitter, worker []string
 		age               time.Duration // of the worker's files
-		want              int64
+		fails             bool
 	}{
-		"a copy":          {[]string{"a", "b"}, []string{"a", "b"}, time.Hour, 0},
-		"a missing file":  {[]string{"a", "b"}, []string{"a"}, 0, 1},
-		"older content":   {[]string{"a"}, []string{"b"}, time.Hour, 1},
-		"an empty copy":   {[]string{"a"}, []string{""}, time.Hour, 1},
-		"a growing log":   {[]string{"a"}, []string{"a b", "c"}, 0, 0},
-		"only on workers": {nil, []string{"a"}, time.Hour, 0},
+		"a copy":                   {[]string{"a", "b"}, []string{"a", "b"}, time.Hour, false},
+		"a missing file":           {[]string{"a", "b"}, []string{"a"}, 0, true},
+		"older content":            {[]string{"a"}, []string{"b"}, time.Hour, true},
+		"an empty copy":            {[]string{"a"}, []string{""}, time.Hour, true},
+		"a growing log":            {[]string{"a"}, []string{"a b", "c"}, 0, false},
+		"only on workers":          {nil, []string{"a"}, time.Hour, false},
+		"a file that was moved in": {[]string{"a"}, []string{"a", "b"}, time.Hour, false},
+		"another file instead":     {[]string{"a", "b"}, []string{"a", "-", "b"}, 0, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			dir, cluster := t.TempDir(), sdktest.NewCluster(t, 1)
 			fill := func(contents []string, age time.Duration) {
 				_ = os.Remove(dir + "/1")
 				for i, text := range contents {
-					path := dir + "/" + "01"[i:i+1]
+					path := dir + "/" + "012"[i:i+1]
+					if text == "-" {
+						continue
+					}
 					_ = os.WriteFile(path, []byte(text), 0o644)
 					_ = os.Chtimes(path, time.Time{}, time.Now().Add(-age))
 				}
 			}
-			client, logged := loggingClient(t, cluster)
 			fill(c.submitter, time.Minute)
-			job, err := differing.Submit(t.Context(), client, data.Lines(dir))
+			job, err := differing.Submit(t.Context(), cluster.Client(), data.Lines(dir))
 			if err != nil {
 				t.Fatal(err)
 			}
 			fill(c.worker, c.age)
 			cluster.StartWorker(sdk.WorkerConfig{}, differing, words)
-			if got, err := job.Await(t.Context()); err != nil || got != c.want || strings.Count(logged(), "input files differ") != int(c.want) {
-				t.Errorf("%s: the counter is %d, %v, and the log has %q", name, got, err, logged())
+			_, err = job.Await(t.Context())
+			if (err != nil) != c.fails || (c.fails && !strings.Contains(err.Error(), "missing or outdated")) {
+				t.Errorf("%s: got %v, want a failure: %t", name, err, c.fails)
 			}
 		})
 	}

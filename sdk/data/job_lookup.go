@@ -11,7 +11,6 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/valuecache"
@@ -36,9 +35,9 @@ type LookupTable[K comparable, V any] struct {
 	keys       *codec.Codec
 }
 
-// Find returns the value of a key. Keys match as in a [Join]: pointers by their targets, and times
-// by their instants. Other tasks share any slices, maps and pointers in the value: do not modify
-// them.
+// Find returns the value of a key. Keys match as in a [Join]: pointers by their targets, times by
+// their instants, and null keys never. Other tasks share any slices, maps and pointers in the value:
+// do not modify them.
 func (t LookupTable[K, V]) Find(key K) (value V, ok bool) {
 	if t.byEncoding == nil {
 		value, ok = t.byKey[key]
@@ -55,48 +54,67 @@ func (t LookupTable[K, V]) encode(key K) (string, error) {
 
 func loadLookupTable[K comparable, V any](ctx context.Context, from Table[K, V]) (t LookupTable[K, V], err error) {
 	t.keys = codec.ForKey[K]().Untyped
-	isNull := fieldloss.NullTest(t.keys.Type)
-	if t.keys.EqualsLikeGo() && isNull == nil {
-		t.byKey, err = Lookup(ctx, from)
-		return t, err
+	if t.keys.EqualsLikeGo() {
+		t.byKey, err = loadRows(ctx, from, true, func(key K) (K, error) { return key, nil })
+	} else {
+		t.byEncoding, err = loadRows(ctx, from, true, t.encode)
 	}
-	notices := fieldloss.In(ctx).At("lookup")
-	t.keys.NoticeMatching(notices)
-	t.byEncoding, err = loadRows(ctx, from, func(key K) (string, error) {
-		if isNull != nil && isNull(reflect.ValueOf(key)) {
-			const text = "the table has a null key, which matches null, unlike in SQL: leave out its row"
-			notices.About(mapreduce.Key, "null", text, 0)
-		}
-		return t.encode(key)
-	})
 	return t, err
 }
 
-// Lookup reads a small table into a map. For a broadcast join, use [SharedLookup] instead: with
-// [PreparedParam], every task would load its own copy.
+// Lookup reads a small table into a map, as a step after a map-reduce may do. For a broadcast join,
+// use [SharedLookup] instead: with [PreparedParam], every task would load its own copy.
 //
-// It is an error if a key has several rows. A Go map compares pointers by address and times by zone
-// too, so such keys cause a notice.
+// It is an error if a key has several rows, or if K has a pointer or a time, which a Go map would
+// compare by address or by zone.
 func Lookup[K comparable, V any](ctx context.Context, t Table[K, V]) (map[K]V, error) {
-	fieldloss.In(ctx).At("lookup").CheckMapKey(reflect.TypeFor[K]())
-	return loadRows(ctx, t, func(key K) (K, error) { return key, nil })
+	if key := reflect.TypeFor[K](); hasIdentity(key) {
+		const text = "a Go map cannot find keys of type %.120v, which have pointers or times: " +
+			"use data.SharedLookup or Table.All"
+		return nil, sdk.Permanent(fmt.Errorf(text, key))
+	}
+	return loadRows(ctx, t, false, func(key K) (K, error) { return key, nil })
+}
+
+// hasIdentity reports whether == can tell equal values of a type apart.
+func hasIdentity(t reflect.Type) bool {
+	switch {
+	case t.PkgPath() == "unique": // equal values have one address, as in netip.Addr
+		return false
+	case t.Kind() == reflect.Array:
+		return hasIdentity(t.Elem())
+	case t.Kind() == reflect.Struct:
+		for field := range t.Fields() {
+			if hasIdentity(field.Type) {
+				return true
+			}
+		}
+	}
+	return t.Kind() == reflect.Pointer // a time has one for its zone
 }
 
 const maxLookupBytes = 1 << 30
 
 func lookupLimit() int64 { return min(maxLookupBytes, debug.SetMemoryLimit(-1)/3) }
 
-// loadRows reads a table into a map, under the keys that index returns.
-func loadRows[K, I comparable, V any](ctx context.Context, t Table[K, V], index func(K) (I, error)) (map[I]V, error) {
+// loadRows reads a table into a map, under the keys that index returns. For a join, it leaves out the
+// rows with null keys, so that nothing matches them.
+func loadRows[K, I comparable, V any](
+	ctx context.Context, t Table[K, V], forJoin bool, index func(K) (I, error),
+) (map[I]V, error) {
 	size := max(t.Bytes, t.Counters.BytesWritten) + t.Rows*int64(unsafe.Sizeof(Row[I, V]{}))
 	if size > lookupLimit() {
 		err := fmt.Errorf("the table needs %d MiB of memory, too much for a lookup: use data.Join", size>>20)
 		return nil, sdk.Permanent(err)
 	}
 	all := make(map[I]V, min(max(t.Rows, 0), 1<<20))
+	isNull := fieldloss.NullTest(reflect.TypeFor[K]())
 	for row, err := range t.All(ctx) {
 		if err != nil {
 			return nil, err
+		}
+		if forJoin && isNull != nil && isNull(reflect.ValueOf(row.Key)) {
+			continue
 		}
 		key, err := index(row.Key)
 		if err != nil {

@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
@@ -72,8 +71,8 @@ func noticeArgument(ctx context.Context, name string, doc []byte, value any) {
 func (p *Param[P, T]) Is(value P) Argument { return newArgument(p.name, []P{value}) }
 
 // Get returns the prepared value, which the task's records share: do not modify it. ctx must be that
-// of a mapper or reducer. If the job was not given the parameter, the error is permanent. A task
-// that succeeds despite an error adds a notice to the job.
+// of a mapper or reducer. If the job was not given the parameter, the error is permanent. Any error
+// fails the task, even if the caller ignores it.
 func (p *Param[P, T]) Get(ctx context.Context) (value T, _ error) {
 	prepared, err := p.get(ctx)
 	if err != nil {
@@ -136,8 +135,8 @@ type taskParams struct {
 	prepared sync.Map // *param to func() (any, error)
 	// first saves most records a lookup in prepared.
 	first atomic.Pointer[preparedParam]
-	// unavailable is set once a parameter has failed with an error that is not permanent.
-	unavailable atomic.Bool
+	// failed is the first error of Get.
+	failed atomic.Pointer[error]
 }
 
 type preparedParam struct {
@@ -181,19 +180,19 @@ func (p *param) get(ctx context.Context) (any, error) {
 	if err == nil && !ok {
 		task.first.CompareAndSwap(nil, &preparedParam{p, value})
 	}
-	if err != nil && !ok {
-		task.noticeError(p, err)
+	if err != nil {
+		task.failed.CompareAndSwap(nil, new(err))
 	}
 	return value, err
 }
 
-// noticeError records an error of Get. Only a task that ignores it succeeds and reports the notice.
-func (t *taskParams) noticeError(p *param, err error) {
-	text := "a mapper or reducer has ignored the error of Get: " + err.Error()
-	fieldloss.In(t.ctx).At("parameter "+p.name).About(mapreduce.Parameter, p.name, text, 0)
-	if !sdkInternals.IsPermanent(err) {
-		t.unavailable.Store(true)
+// err returns the first error of Get. A task that has ignored it has computed with a zero value.
+// t may be nil.
+func (t *taskParams) err() error {
+	if t == nil || t.failed.Load() == nil {
+		return nil
 	}
+	return fmt.Errorf("a mapper or reducer has ignored the error of Get: %w", *t.failed.Load())
 }
 
 func (t *taskParams) prepare(p *param) (any, error) {

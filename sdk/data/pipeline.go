@@ -6,9 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/text/transform"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/textformat"
+	"github.com/fanfold/fanfold/sdk/internal/private"
+	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
 // Filter reads lines from in and writes lines to out, like a command in a shell pipeline. It may
@@ -21,6 +29,31 @@ type Stage struct {
 	// Builtin is "count" or "sum". Both write each key, the separator and a number. count counts the
 	// key's lines, and sum adds the decimal numbers that follow the key, exactly.
 	Builtin string
+
+	//lint:ignore U1000 private.StaticOf uses it
+	commandHandle
+}
+
+// commandInternals has the functions for package exportjob, which finds them through [Stage].
+type commandInternals struct{}
+
+type commandHandle = private.Static[commandInternals]
+
+// Releasable also releases the task for a store that fails at once, as one that has never answered
+// does. A command has one attempt by default, which this worker must not use up for all others.
+func (commandInternals) Releasable(ctx context.Context, run func(context.Context) error) error {
+	// The fifth such failure fails the attempt, so that a job ends if no worker has the store.
+	const countsAs = time.Minute
+	err := runReleasable(ctx, run)
+	_, released := errors.AsType[*worker.UnreachableError](err)
+	if err == nil || released || ctx.Err() != nil || sdkInternals.IsPermanent(err) {
+		return err
+	}
+	return &worker.UnreachableError{Err: err, Waited: countsAs}
+}
+
+func (commandInternals) Decoder(name string) (transform.Transformer, error) {
+	return textformat.Decoder(name)
 }
 
 // Pipeline is a streaming map-reduce, the parallel form of `mapper | LC_ALL=C sort | reducer`.
@@ -28,7 +61,7 @@ type Stage struct {
 // This is a low-level API for the command line. Jobs in Go use [MapReduce].
 type Pipeline struct {
 	// Mapper is run for each file, or part of a large file, which [InputFile] names. It reads whole
-	// lines with their line endings. If it is nil, the lines are passed on.
+	// lines, which end as for [Lines], each with a line feed. If it is nil, the lines are passed on.
 	Mapper Filter
 	// CombineFiles runs the mapper once for all the small files of a split.
 	CombineFiles bool
@@ -41,8 +74,8 @@ type Pipeline struct {
 	Partitions int
 	// KeyFields is how many of a line's fields are its key. The default is 1.
 	KeyFields int
-	// Numeric lists the fields, from 1, that are ordered as by `sort -n`. The fields before them
-	// are ordered as text, and lines that are then equal by their bytes.
+	// Numeric lists the fields, from 1, that are ordered as numbers, such as -2.5 or 1e+06. The
+	// fields before them are ordered as text, and lines that are then equal by their bytes.
 	Numeric []int
 	// Close, if set, is called when the task is done with the pipeline.
 	Close func()
@@ -100,7 +133,8 @@ func (p Pipeline) Check() error {
 }
 
 // Streaming declares a map-reduce over lines whose mapper and reducer are streams, as in Hadoop
-// Streaming. It is the workflow behind `fanfold mapreduce`. The input must consist of [Lines]. The
+// Streaming. It is the workflow behind `fanfold mapreduce`. The input must consist of [Lines], and
+// a file that several of them match is read once. The
 // table's values are the reducer's lines, partition by partition. [Table.Write] writes a file for
 // every partition, and accepts the compressed layouts "txt.gz" and "txt.zst" for such a table.
 //
@@ -151,4 +185,24 @@ func (s streamer) settings(ctx context.Context, inputs []Input) (partitions int,
 		return nil
 	})
 	return partitions, processPerFile, err
+}
+
+// distinctFiles returns the files of each input without those that an earlier one has, by any path.
+func distinctFiles(found [][]listedFile) [][]listedFile {
+	distinct, firstInput := make([][]listedFile, len(found)), map[string]int{}
+	for i, files := range found {
+		for _, f := range files {
+			name := string(f.Name)
+			if !strings.Contains(name, "://") {
+				absolute, _ := filepath.Abs(name)
+				resolved, _ := filepath.EvalSymlinks(absolute) // the map task reports a file that is gone
+				name = cmp.Or(resolved, name)
+			}
+			if first, seen := firstInput[name]; !seen || first == i {
+				firstInput[name] = i
+				distinct[i] = append(distinct[i], f)
+			}
+		}
+	}
+	return distinct
 }

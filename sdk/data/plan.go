@@ -97,6 +97,7 @@ func (p *program) newPlanner(ctx context.Context, in sourceSpec, dir string) (*p
 	}
 	pl := &planner{program: p, source: in, store: store, work: w, values: valueWriter{name: w.temporary("plan-%x", sdk.Fence(ctx))},
 		splitter: splitter{record: p.input, stable: p.reuse != nil, combined: p.combines(), numbered: in.Bad != BadRecords{}}}
+	pl.splitter.distinct = p.stream != nil
 	params, err := valuesOf(in.Params)
 	if len(params) > 0 {
 		pl.work.Params, err = pl.values.add(params)
@@ -131,9 +132,11 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.Differing = countDiffering(ctx, pl.source, c.found)
+	if err := checkSubmittedFiles(ctx, pl.source, c.found); err != nil {
+		return nil, err
+	}
 	// A streaming job's reducers run for empty input too, and only a split can carry a notice.
-	if len(pieces) == 0 && (p.stream != nil || w.Differing > 0 || len(upstream) > 0) {
+	if len(pieces) == 0 && (p.stream != nil || len(upstream) > 0) {
 		pieces = [][]piece{nil}
 	}
 	if p.reuse != nil {

@@ -98,6 +98,7 @@ type splitter struct {
 	stable   bool
 	combined bool // the job has a combiner
 	numbered bool // the job skips bad records, so many tasks may need line numbers
+	distinct bool // a file that several inputs match is read once
 	// processPerFile means that a file costs a process, so that even small ones are worth a task.
 	processPerFile bool
 	group          int64 // how many bytes of whole files fill a split
@@ -165,6 +166,9 @@ func (c *splitter) cut(ctx context.Context, inputs []Input, asked int64) ([][]pi
 		}
 	}
 	c.found = found
+	if c.distinct && len(inputs) > 1 {
+		found = distinctFiles(found)
+	}
 	c.size = splitSize(total, asked, c.combined && !c.stable)
 	if c.stable {
 		// Round down to a power of two, so that the size changes only when the input doubles.

@@ -55,7 +55,7 @@ func (p *program) reuseSplit(ctx context.Context, store Store, s split) (run, er
 	}
 	r, err := p.runSplit(ctx, store, s, shelf.File(key))
 	// Do not cache a run with bad records: a later job must report them again, and may allow fewer.
-	if err == nil && r.Tally.Skipped == 0 && !r.Accidental && unchanged(ctx, pieces) {
+	if err == nil && r.Tally.Skipped == 0 && unchanged(ctx, pieces) {
 		c := r.Stats.Counters
 		err = shelf.Put(ctx, key, cachedRun{
 			Part: r.Part, Records: r.Tally.Records, Emitted: c.RecordsEmitted, User: c.User,

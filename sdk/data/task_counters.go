@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -105,13 +106,13 @@ func (m *meter) stats(ctx context.Context, c Counters) (*mapreduce.Task, error) 
 	}
 	c.Add(m.notices.Counters())
 	return &mapreduce.Task{Counters: c, Worker: sdk.Info(ctx).Worker,
-		StartedMS: m.started.UnixMilli(), TookMS: time.Since(m.started).Milliseconds()}, m.err
+		StartedMS: m.started.UnixMilli(), TookMS: time.Since(m.started).Milliseconds()}, cmp.Or(m.err, paramsOf(ctx).err())
 }
 
 // splitStats is like stats for a map task, and also counts the files and bytes of its pieces.
 func (m *meter) splitStats(ctx context.Context, s split, pieces []piece, c Counters) (*mapreduce.Task, error) {
 	c.FilesRead, c.BytesRead = s.EmptyFiles, sizeOf(pieces)
-	c.FilesIgnored, c.InputsDiffering = s.IgnoredFiles, s.Work.Differing
+	c.FilesIgnored = s.IgnoredFiles
 	for i := range pieces {
 		if p := &pieces[i]; p.Path != "" && p.Part == nil && p.From == 0 {
 			c.FilesRead++

@@ -29,10 +29,6 @@ type run struct {
 	Lines []int64         `json:"lines,omitempty"`
 	Stats *mapreduce.Task `json:"stats,omitempty"`
 	codec.RowTypes
-
-	// Accidental is set if the mapper has ignored an error that may not recur, so that the run must
-	// not be cached.
-	Accidental bool `json:"-"`
 }
 
 // records returns how many records each bucket gives its reducer. The counts are the same on every
@@ -89,7 +85,6 @@ func (p *program) runSplit(ctx context.Context, store Store, s split, name strin
 		err = p.checked(meter.notices).mapPieces(ctx, store, s, pieces, m, w, &counters)
 		r.Tally = m.recordCounts
 		r.Kept = m.kept
-		r.Accidental = paramsOf(ctx).unavailable.Load()
 		counters.RecordsRead, counters.RecordsSkipped = r.Tally.Records, r.Tally.Skipped
 	} else {
 		err = p.stream.with(ctx, func(pipeline *Pipeline) (err error) {

@@ -25,12 +25,11 @@ type workspace struct {
 	// ParamsHash stands for Params in the keys of the cache, if it is set; see planner.hashParams.
 	ParamsHash string `json:"params_hash,omitempty" fanfold:"shapeless"`
 	// Bounds holds the range boundaries of a Sort.
-	Bounds    storedValue  `json:"bounds,omitzero"`
-	Bad       BadRecords   `json:"bad,omitzero"`
-	Skipped   recordCounts `json:"skipped,omitzero"`    // known once all splits are mapped
-	Params    storedValue  `json:"params,omitzero"`     // paramValues
-	Scanned   bool         `json:"scanned,omitempty"`   // scanDir may have files
-	Differing int64        `json:"differing,omitempty"` // Counters.InputsDiffering
+	Bounds  storedValue  `json:"bounds,omitzero"`
+	Bad     BadRecords   `json:"bad,omitzero"`
+	Skipped recordCounts `json:"skipped,omitzero"`  // known once all splits are mapped
+	Params  storedValue  `json:"params,omitzero"`   // paramValues
+	Scanned bool         `json:"scanned,omitempty"` // scanDir may have files
 	// Order is planInput.Order, if the worker that listed the input lacked that order.
 	Order string `json:"order,omitempty" fanfold:"shapeless"`
 

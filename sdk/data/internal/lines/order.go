@@ -80,6 +80,11 @@ func appendText(to, field []byte) []byte {
 // the length of its integer part, and its digits. Unlike a float64, this distinguishes long numeric
 // IDs.
 func appendNumber(to, field []byte) []byte {
+	if bytes.ContainsAny(field, "+eE") { // sort -n would read 1e+06 as 1
+		if d, ok := ParseDecimal(field); ok {
+			field = d.Append(nil)
+		}
+	}
 	field, negative := bytes.CutPrefix(bytes.TrimLeft(field, " "), []byte{'-'})
 	whole := field[:digits(field)]
 	var fraction []byte

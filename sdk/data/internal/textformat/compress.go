@@ -27,15 +27,29 @@ func compressionOf(head []byte) decompressor {
 	has := func(at int, magic string) bool { return len(head) >= at && bytes.HasPrefix(head[at:], []byte(magic)) }
 	switch {
 	case has(0, "\x1f\x8b"):
-		return Gunzip
+		return gunzip
 	case has(0, "\x28\xb5\x2f\xfd"), has(1, "\x2a\x4d\x18") && head[0]>>4 == 5: // or a skippable frame
-		return Unzstd
+		return unzstd
 	case has(0, "BZh") && (has(4, "1AY&SY") || has(4, "\x17\x72\x45\x38\x50\x90")):
 		return func(from io.Reader) (io.ReadCloser, error) { return io.NopCloser(bzip2.NewReader(from)), nil }
 	case has(0, "\xfd7zXZ\x00"):
 		return unxz
 	}
 	return nil
+}
+
+// Decompress returns the content of a stream, which it decompresses if its first bytes say so.
+// Closing the result does not close the stream.
+func Decompress(from io.Reader) (io.ReadCloser, error) {
+	buffered := bufio.NewReader(from)
+	head, err := buffered.Peek(magicSize)
+	if err != nil && err != io.EOF {
+		return nil, err
+	}
+	if decompress := compressionOf(head); decompress != nil {
+		return decompress(buffered)
+	}
+	return io.NopCloser(buffered), nil
 }
 
 // unsupported lists the magic numbers of formats that are recognized and rejected.
@@ -74,8 +88,8 @@ func checkText(name string, head []byte) error {
 	return nil
 }
 
-// Unzstd decompresses a zstd stream.
-func Unzstd(from io.Reader) (io.ReadCloser, error) {
+// unzstd decompresses a zstd stream.
+func unzstd(from io.Reader) (io.ReadCloser, error) {
 	z, err := zstd.NewReader(from, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(1<<30))
 	if err != nil {
 		return nil, err
@@ -83,8 +97,8 @@ func Unzstd(from io.Reader) (io.ReadCloser, error) {
 	return z.IOReadCloser(), nil
 }
 
-// Gunzip decompresses a gzip stream. Like gzip -d, it accepts zeros after the last member.
-func Gunzip(from io.Reader) (io.ReadCloser, error) {
+// gunzip decompresses a gzip stream. Like gzip -d, it accepts zeros after the last member.
+func gunzip(from io.Reader) (io.ReadCloser, error) {
 	m := &members{from: bufio.NewReaderSize(from, 32<<10)}
 	return io.NopCloser(m), m.next()
 }
