@@ -12,14 +12,15 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-func TestJobShow_ListsTheNoticesOfTasksAndOfTheOutput(t *testing.T) {
+func TestJobShow_ListsTheNoticesOfTheOutput(t *testing.T) {
 	t.Setenv(data.AddressVariable, t.TempDir())
 	p := newPlot(t, startListeningNode(t), "")
-	limit := data.NewParam[int]("limit")
-	written := lineCount(func(ctx context.Context) { _, _ = limit.Get(ctx) }).Written(data.AsJSONLines)
+	written := lineCount(func(context.Context) {}).Written(data.AsJSONLines)
 	client := p.client()
 	defer p.work(client, written)()
-	p.must(os.WriteFile(p.path("in"), []byte("caf\xe9\n"), 0o644))
+	p.must(os.WriteFile(p.path("in"), []byte("a\n"), 0o644))
+	p.must(os.Mkdir(p.path("out"), 0o755))
+	p.must(os.WriteFile(p.path("out/old.jsonl"), []byte("{}\n"), 0o644))
 	job, err := written.Submit(p.ctx, client, data.Lines(p.path("in")).To(p.path("out")))
 	p.must(err)
 	_, err = job.Await(p.ctx)
@@ -28,9 +29,8 @@ func TestJobShow_ListsTheNoticesOfTasksAndOfTheOutput(t *testing.T) {
 	var shown lockedBuffer
 	args := p.arguments("job show --address $NODE --namespace $SPACE " + job.ID())
 	code := run(p.ctx, args, strings.NewReader(""), &shown, &shown)
-	for _, want := range []string{`notice +parameter limit: `, `notice +jsonl output: Row.Key .* \(count 1\)`} {
-		if code != 0 || !regexp.MustCompile(want).MatchString(shown.String()) {
-			t.Errorf("exit code %d, and no match for %s in:\n%s", code, want, shown.String())
-		}
+	const want = `notice +output: other data files stay .*old.jsonl`
+	if code != 0 || !regexp.MustCompile(want).MatchString(shown.String()) {
+		t.Errorf("exit code %d, and no match for %s in:\n%s", code, want, shown.String())
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -50,7 +51,12 @@ func (c *resultCache) key(in *input, read resume.Snapshot) string {
 			return "" // its version leaves out .git, which a command for a directory may well read
 		}
 	}
-	key := fmt.Sprintf("%q %t %s", c.runner.fixedArgs(in), in.target != "", read.Sum())
+	args := c.runner.fixedArgs(in)
+	key := fmt.Sprintf("%q %t %s", args, in.target != "", read.Sum())
+	// Up to release 0.9, a pipeline with a failed stage succeeded, and its output was cached.
+	if strings.Contains(strings.Join(args, " "), "|") {
+		key += " stages"
+	}
 	if c.runner.in.bucket {
 		key += in.listed
 	}

@@ -63,13 +63,19 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 		limited, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
+	prepared = shellanalysis.InstrumentStages(prepared)
 	cmd := exec.CommandContext(limited, prepared[0], prepared[1:]...)
 	cmd.Env = slices.Concat(os.Environ(), b.env, []string{"FANFOLD_KEY=" + sdk.Key(ctx)})
 	cmd.WaitDelay = killAfter
 	var stderr excerpt
-	cmd.Stdout, cmd.Stderr = out, &stderr
+	cmd.Stderr = &stderr
 	var stopped atomic.Bool
-	err = exectask.RunGroup(cmd, func() { stopped.Store(true) }, func() {})
+	var stage *shellanalysis.StageError
+	finish, err := shellanalysis.WatchStages(cmd)
+	if err == nil {
+		err = runWithOutput(limited, cmd, out, func() { stopped.Store(true) })
+		stage = finish()
+	}
 	end.Took = time.Since(end.Started)
 	if cmd.ProcessState == nil {
 		end.Code = notStarted
@@ -88,14 +94,42 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 	end.Signal = signalOf(cmd.ProcessState)
 	end.State = cmd.ProcessState.String()
 	end.Stderr = stderr.String()
-	if errors.Is(err, exec.ErrWaitDelay) {
-		end.Stderr += "warning: the command left a process running, which was killed; its output may be incomplete\n"
+	switch {
+	case end.Code != 0:
+	case stage != nil:
+		end.Code, end.State = stage.Code, stage.Error()
+	case errors.Is(err, exec.ErrWaitDelay):
+		end.Code = -1
+		end.State = "the command has exited, but a process that it started keeps its output open: " +
+			"end the command with `wait`, or redirect that process's output"
 	}
 	end.canceled = (stopped.Load() && ctx.Err() != nil) || (!stopped.Load() && exectask.EndedByShutdown(ctx, cmd.ProcessState))
 	if stopped.Load() && !end.canceled {
 		end.Code, end.State = -1, fmt.Sprintf("timed out after %v", timeout) // even if it caught the signal and exited with 0
 	}
 	return args, end
+}
+
+// runWithOutput runs a command whose standard output is a file. As with a pipe, the output ends when
+// its last writer closes it. The error is exec.ErrWaitDelay if that has not happened in time.
+func runWithOutput(ctx context.Context, cmd *exec.Cmd, out *os.File, onCancel func()) error {
+	shared, inUse, err := shareFile(out)
+	if err != nil {
+		return err
+	}
+	cmd.Stdout = shared
+	var abandoned error
+	err = exectask.RunGroup(cmd, onCancel, func() {
+		for began := time.Now(); abandoned == nil && inUse(); time.Sleep(time.Millisecond + time.Since(began)/10) {
+			if ctx.Err() != nil || time.Since(began) > killAfter {
+				abandoned = exec.ErrWaitDelay
+			}
+		}
+	})
+	if cmd.ProcessState == nil {
+		inUse() // closes this process's copy
+	}
+	return cmp.Or(err, abandoned)
 }
 
 // taskError returns the error that the task reports for this status, or nil for success.

@@ -16,7 +16,6 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -38,6 +37,7 @@ type Config struct {
 	Lines     string
 	In        io.Reader
 	Delimiter string         // separates lines; "" means a newline
+	Encoding  string         // of lines without a byte order mark; "" keeps their bytes
 	Columns   *regexp.Regexp // splits each line into values
 	Link      bool           // pair the sources instead of combining them
 	SkipEmpty bool
@@ -58,7 +58,6 @@ type Config struct {
 	Fresh    bool   // ignore earlier progress
 	// KeepFinished keeps the results of an earlier run even if their dependencies have changed.
 	KeepFinished bool
-	Strict       bool        // fail if a worker lacks a variable, or {out} has no value
 	CopySlow     bool        // speculative execution: run slow items twice near the end
 	Reuse        *data.Reuse // result cache settings; nil disables the cache
 	Remote       bool        // run the commands on workers that allow them
@@ -71,9 +70,6 @@ type Config struct {
 }
 
 func (c *Config) stderr() io.Writer { return output.Behind(c.Err) }
-
-// outAsDirectory matches where an empty {out} would name the root directory, as in rm -r {out}/*.
-var outAsDirectory = regexp.MustCompile(`\{out\}["']*/`)
 
 // Run runs the command for every input that has no valid result from an unfinished earlier run of
 // the same command line.
@@ -91,10 +87,7 @@ func Run(ctx context.Context, c Config) (err error) {
 		r.stdout = position{fileID(info), info.Size()}
 	}
 	if r.command.writesOut() && c.Output == "" {
-		if c.Strict || slices.ContainsFunc(c.Command, outAsDirectory.MatchString) {
-			return exit.Usagef("{out} requires --output")
-		}
-		fmt.Fprintln(c.Err, "warning: {out} in the command is empty without --output")
+		return exit.Usagef("{out} requires --output")
 	}
 	if c.DryRun {
 		return r.dryRun(ctx)

@@ -39,10 +39,7 @@ type commandSpec struct {
 	Timeout time.Duration `json:"timeout,omitempty"`
 	// Variables are named by the command and set on the submitting machine.
 	Variables []string `json:"variables,omitempty"`
-	// Lenient makes a missing variable a warning. The submitter asks for that, because one of
-	// release 0.4 relies on the error.
-	Lenient bool     `json:"lenient,omitempty"`
-	Env     []string `json:"env,omitempty"`
+	Env       []string `json:"env,omitempty"`
 	// WithEnv has the arguments if Env is set, which a worker of release 0.3 would ignore.
 	WithEnv []string `json:"with_env,omitempty"`
 }
@@ -56,7 +53,6 @@ func (r *runner) commandSpec() commandSpec {
 		newer = newer || in.key != encodeName(in.values[0])
 	}
 	o.Variables, o.Env = r.shared.Names.SetVariables(), r.Env
-	o.Lenient = !r.Strict && len(o.Variables) > 0
 	if len(o.Env) > 0 {
 		o.Args, o.WithEnv = nil, o.Args
 	} else if newer {
@@ -85,8 +81,6 @@ type report struct {
 	Printed string `json:"printed,omitempty"`
 	Size    int64  `json:"size"`
 	Sum     string `json:"sum"`
-	// Warnings name the variables that the worker lacks.
-	Warnings []string `json:"warnings,omitempty"`
 }
 
 func jobPrefix(job string) string { return "jobs/" + job + "/map/" }

@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -20,7 +19,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -42,7 +40,6 @@ type remoteExecutor struct {
 	read     map[*input]*resume.Watch // the versions that the job's commands run with
 	outdated map[*input]bool          // the job has an older version of these files
 	received map[string]bool          // reports that were processed, but not deleted
-	warned   []string                 // see shellanalysis.WarningKey
 	cancel   context.CancelFunc
 	working  sync.WaitGroup
 }
@@ -272,15 +269,6 @@ func (e *remoteExecutor) collect(ctx context.Context, id string) error {
 	return nil
 }
 
-func (e *remoteExecutor) warnOnce(warnings []string) {
-	for _, warning := range warnings {
-		if key := shellanalysis.WarningKey(warning); !slices.Contains(e.warned, key) {
-			e.warned = append(e.warned, key)
-			e.runner.display.Note(warning)
-		}
-	}
-}
-
 // receive processes one report. It returns the input if the report completed it, and otherwise nil.
 func (e *remoteExecutor) receive(ctx context.Context, file string) (*input, error) {
 	from, err := e.store.Read(ctx, file, 0, -1)
@@ -318,7 +306,6 @@ func (e *remoteExecutor) receive(ctx context.Context, file string) (*input, erro
 		return nil, err
 	}
 	e.runner.log.add(r.N, r.End, r.Args)
-	e.warnOnce(r.Warnings)
 	e.runner.diagnose(in, r.End.Stderr)
 	if r.Error != "" {
 		e.runner.fail(in, r.End, r.Printed, errors.New(r.Error))
@@ -339,7 +326,7 @@ func (e *remoteExecutor) receive(ctx context.Context, file string) (*input, erro
 			_, err = stdout.WriteString(r.Printed)
 		}
 	}
-	if err == nil && steady && len(r.Warnings) == 0 { // the key has values that the command did not see
+	if err == nil && steady {
 		err = e.runner.cache.put(ctx, e.runner.cache.key(in, result.Read), output)
 	}
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/exportjob"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -37,12 +38,16 @@ func serve(ctx context.Context, p parcel) (done, error) {
 		return done{}, err
 	}
 	defer os.RemoveAll(dir)
-	b, err := p.unpack(ctx, store, dir, o.Lines)
+	// Only this part may start again elsewhere: after it, that would repeat the command's effects.
+	var b binding
+	err = exportjob.Releasable(ctx, func(ctx context.Context) (err error) {
+		b, err = p.unpack(ctx, store, dir, o.Lines)
+		return err
+	})
 	if err != nil {
 		return done{}, err
 	}
-	warnings, err := shellanalysis.CheckVariables(sdk.Info(ctx).Worker, o.Variables, o.Env, o.Lenient)
-	if err != nil {
+	if err := shellanalysis.CheckVariables(sdk.Info(ctx).Worker, o.Variables, o.Env); err != nil {
 		return done{}, sdk.Permanent(err)
 	}
 	b.env = o.Env
@@ -61,7 +66,7 @@ func serve(ctx context.Context, p parcel) (done, error) {
 	if end.canceled {
 		return done{}, taskErr
 	}
-	r := report{Name: p.Name, N: p.N, Args: args, End: end, Warnings: warnings}
+	r := report{Name: p.Name, N: p.N, Args: args, End: end}
 	content := out
 	if taskErr == nil && b.out != "" && t.writesOut() {
 		r.Printed = excerptOf(out, end.Printed)
@@ -91,10 +96,16 @@ func (p parcel) unpack(ctx context.Context, store data.Store, dir string, lines 
 	if b.values == nil {
 		b.values = []string{decodeName(p.Name)}
 	}
-	if !lines {
-		if b.values[0], err = stagingPath(dir, "in", b.values[0]); err == nil {
-			err = fetch(ctx, store, inputFile(sdk.Info(ctx).Job, p.Name), b.values[0])
+	name := inputFile(sdk.Info(ctx).Job, p.Name)
+	if lines {
+		// There is no such file, but the request finds an unreachable store before the command runs.
+		if file, err := store.Read(ctx, name, 0, -1); err == nil {
+			_ = file.Close()
+		} else if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
+			return b, fmt.Errorf("worker %s cannot use the data store: %w", sdk.Info(ctx).Worker, err)
 		}
+	} else if b.values[0], err = stagingPath(dir, "in", b.values[0]); err == nil {
+		err = fetch(ctx, store, name, b.values[0])
 	}
 	if err == nil && p.Made != "" {
 		b.out, err = stagingPath(dir, "out", decodeName(p.Made))

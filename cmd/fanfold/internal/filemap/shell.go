@@ -1,10 +1,15 @@
 package filemap
 
 import (
+	"cmp"
+	"io"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+
+	"mvdan.cc/sh/v3/expand"
+	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 )
@@ -16,28 +21,13 @@ type site struct {
 	wordStart bool
 	dollar    bool // follows a $, so the braces are shell syntax and not a placeholder
 	afterName bool // follows $name, which a value must not extend
-	// indirect means that the script has syntax that we only approximate, such as command
+	// indirect means that the script has syntax in which shells differ, such as command
 	// substitution. Values are then passed in variables, which the shell never parses as code.
 	indirect bool
-	// opaque means that no quoting is reliable: in a here-document, in arithmetic or after a
-	// backslash.
+	// opaque means that no quoting is reliable: in a here-document, in arithmetic, after a
+	// backslash, or in a script that cannot be parsed.
 	opaque bool
 	inner  *site // the context in a nested shell, as in ssh host "cat {}"
-}
-
-// frame is one level of parentheses or command substitution.
-type frame struct {
-	closer     byte
-	quote      byte
-	arithmetic bool
-	words      []string // of the current simple command, without quotation marks
-	word       []byte
-}
-
-func (f *frame) endWord() {
-	if len(f.word) > 0 {
-		f.words, f.word = append(f.words, string(f.word)), nil
-	}
 }
 
 var (
@@ -46,73 +36,108 @@ var (
 	doubleQuoted  = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`")
 )
 
-// siteAfter returns the context of a placeholder, given the text of the script that precedes it.
-func siteAfter(script string) site {
-	var s site
-	frames := []*frame{{}}
-	heredoc := false
-	for i := 0; i < len(script); i++ {
-		f := frames[len(frames)-1]
-		c, rest := script[i], script[i+1:]
-		switch {
-		case f.quote == '\'' && c != '\'':
-			f.word = append(f.word, c)
-		case c == '\\' && rest == "":
-			s.opaque = true
-		case c == '\\':
-			i++
-			if f.quote == '"' && !strings.Contains("\\\"$`", rest[:1]) {
-				f.word = append(f.word, c)
-			}
-			f.word = append(f.word, rest[0])
-		case c == f.quote:
-			f.quote = 0
-		case f.quote == 0 && (c == '\'' || c == '"'):
-			f.quote = c
-		case f.quote == 0 && len(frames) > 1 && c == f.closer:
-			frames = frames[:len(frames)-1]
-		case c == '`':
-			s.indirect, f.word = true, append(f.word, 'x')
-			frames = append(frames, &frame{closer: c})
-		case c == '$' && strings.HasPrefix(rest, "("), c == '(' && f.quote == 0:
-			if c == '$' {
-				i++
-				rest = rest[1:]
-				f.word = append(f.word, 'x')
-			}
-			s.indirect = true
-			frames = append(frames, &frame{closer: ')', arithmetic: (f.arithmetic && c == '(') || strings.HasPrefix(rest, "(")})
-		case c == '$':
-			s.dollar, f.word = rest == "", append(f.word, c)
-			s.indirect = s.indirect || (rest != "" && strings.Contains("{['", rest[:1]))
-		case f.quote != 0:
-			f.word = append(f.word, c)
-		case c == '#' && len(f.word) == 0 && (i == 0 || !strings.Contains(`'"`, script[i-1:i])):
-			comment, _, _ := strings.Cut(rest, "\n")
-			s.indirect, i = true, i+len(comment)
-		case c == '<' && strings.HasPrefix(rest, "<<"): // a here-string is an ordinary word
-			f.endWord()
-			i += 2
-		case c == ' ', c == '\t', c == '<', c == '>':
-			f.endWord()
-			heredoc = heredoc || (c == '<' && strings.HasPrefix(rest, "<") && !f.arithmetic)
-		case c == ';', c == '|', c == '&', c == '\n':
-			f.words, f.word = nil, nil
-			s.opaque = s.opaque || (heredoc && c == '\n')
-		default:
-			f.word = append(f.word, c)
-		}
+// mark stands for a placeholder while its script is parsed. It cannot extend a variable's name.
+const mark = "%fanfold-placeholder%"
+
+// siteOf returns the context of the only mark in a script.
+func siteOf(script string) site {
+	before, after, found := strings.Cut(script, mark)
+	file := shellanalysis.Parse(script)
+	s := site{opaque: true}
+	if file != nil && found && !strings.Contains(after, mark) {
+		s = siteAt(file, uint(len(before)))
 	}
-	f := frames[len(frames)-1]
-	s.quote = f.quote
-	s.wordStart = len(f.word) == 0
-	s.opaque = s.opaque || f.arithmetic
-	s.afterName = f.quote != '\'' && variableAtEnd.MatchString(script)
-	if (shellanalysis.IsScript(f.words) && !(s.wordStart && f.quote == 0)) || (f.quote != 0 && slices.ContainsFunc(f.words, reparses)) {
-		inner := siteAfter(string(f.word))
-		s.inner, s.wordStart = &inner, inner.wordStart
+	if s.quote != '\'' {
+		s.opaque = s.opaque || endsInEscape(before)
+		s.afterName = variableAtEnd.MatchString(before)
+		rest, dollar := strings.CutSuffix(before, "$")
+		s.dollar = dollar && !endsInEscape(rest)
 	}
 	return s
+}
+
+func endsInEscape(text string) bool { return (len(text)-len(strings.TrimRight(text, `\`)))%2 == 1 }
+
+// siteAt returns the context of the mark at an offset. It visits the nodes around the mark from
+// the outside in, so a command substitution cancels the quotes and arithmetic around it.
+func siteAt(file *syntax.File, offset uint) (s site) {
+	around := func(n syntax.Node) bool { return n.Pos().Offset() <= offset && offset < n.End().Offset() }
+	var word *syntax.Word       // the argument, value or file name that has the mark
+	var previous []*syntax.Word // of the same command
+	arithmetic := false
+	for node := range syntax.Preorder(file) {
+		s.indirect = s.indirect || (node.Pos().Offset() <= offset && differsAmongShells(node))
+		if r, ok := node.(*syntax.Redirect); ok && r.Hdoc != nil && around(r.Hdoc) {
+			s.opaque = true
+		}
+		if !around(node) {
+			continue
+		}
+		switch n := node.(type) {
+		case *syntax.CmdSubst, *syntax.ProcSubst:
+			s.quote, arithmetic = 0, false
+			word, previous = nil, nil
+		case *syntax.ArithmExp, *syntax.ArithmCmd, *syntax.LetClause, *syntax.CStyleLoop:
+			arithmetic = true
+		case *syntax.SglQuoted:
+			s.quote = '\''
+		case *syntax.DblQuoted:
+			s.quote = '"'
+		case *syntax.CallExpr:
+			previous = n.Args[:max(0, slices.IndexFunc(n.Args, func(arg *syntax.Word) bool { return around(arg) }))]
+		case *syntax.Word:
+			word = cmp.Or(word, n)
+		}
+	}
+	s.opaque = s.opaque || arithmetic
+	if word == nil { // in a comment
+		s.indirect = true
+		return s
+	}
+	var words []string
+	for _, w := range previous {
+		words = append(words, unquoted(w))
+	}
+	text := unquoted(word)
+	s.wordStart = strings.HasPrefix(text, mark)
+	isScript := shellanalysis.IsScript(words) && (s.quote != 0 || !s.wordStart)
+	if isScript || (s.quote != 0 && slices.ContainsFunc(words, reparses)) {
+		s.inner = new(siteOf(text))
+		s.wordStart = s.inner.wordStart
+	}
+	return s
+}
+
+// differsAmongShells reports whether a shell may read the quotes in or after a node in another way
+// than the parser does.
+func differsAmongShells(node syntax.Node) bool {
+	switch n := node.(type) {
+	case *syntax.CmdSubst, *syntax.ProcSubst, *syntax.ArithmExp, *syntax.ArithmCmd:
+		return true
+	case *syntax.ParamExp:
+		return !n.Short
+	case *syntax.SglQuoted:
+		return n.Dollar
+	}
+	return false
+}
+
+// unquoted returns the text of a word as a program receives it, with an x for each expansion.
+func unquoted(word *syntax.Word) string {
+	config := &expand.Config{
+		Env: expand.FuncEnviron(func(name string) string {
+			if name == "IFS" {
+				return " "
+			}
+			return "x"
+		}),
+		CmdSubst:  func(to io.Writer, _ *syntax.CmdSubst) error { _, err := io.WriteString(to, "x"); return err },
+		ProcSubst: func(*syntax.ProcSubst) (string, error) { return "x", nil },
+	}
+	for field := range expand.FieldsSeq(config, word) {
+		return field // the others are the alternatives of braces
+	}
+	return ""
 }
 
 // reparses reports whether a command passes its arguments to a shell.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -14,11 +15,14 @@ import (
 	"golang.org/x/text/transform"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/sdk/api/exportjob"
 )
 
 const (
 	maxLine         = 128 << 10 // limited because a line becomes a command argument
 	maxCombinations = 5_000_000
+	// As in data.Lines, a lone carriage return ends a line if this many bytes have no line feed.
+	lineEndSample = 64 << 10
 )
 
 // Source is a list of values from the command line or from a file.
@@ -75,21 +79,18 @@ func (c *Config) rows() ([][]string, error) {
 		switch last := len(groups) - 1; {
 		case err != nil:
 			return nil, err
-		case !s.Linked:
+		case !s.Linked && (!c.Link || last < 0):
 			groups = append(groups, rows)
 		case last < 0:
 			return nil, exit.Usagef(":::+ and ::::+ must follow another source")
+		case len(groups[last]) != len(rows):
+			return nil, errUnpaired(len(groups[last]), len(rows))
 		default:
-			groups[last] = zip(groups[last], rows, min(len(groups[last]), len(rows)))
+			groups[last] = zip(groups[last], rows)
 		}
 	}
 	rows := groups[0]
 	for _, group := range groups[1:] {
-		if c.Link {
-			longest := slices.MaxFunc(groups, func(a, b [][]string) int { return len(a) - len(b) })
-			rows = zip(rows, group, len(longest))
-			continue
-		}
 		if len(rows) > maxCombinations/len(group) {
 			return nil, exit.Usagef("the sources have more than %d combinations", maxCombinations)
 		}
@@ -104,13 +105,16 @@ func (c *Config) rows() ([][]string, error) {
 	return rows, nil
 }
 
-// zip joins the rows of a and b pairwise into n rows, cycling through a list that is too short.
-func zip(a, b [][]string, n int) [][]string {
-	rows := make([][]string, n)
-	for i := range rows {
-		rows[i] = slices.Concat(a[i%len(a)], b[i%len(b)])
+func errUnpaired(first, second int) error {
+	return exit.Usagef("cannot pair a source of %d values with one of %d: give them equal lengths", first, second)
+}
+
+// zip joins the rows of two lists of equal length pairwise.
+func zip(a, b [][]string) [][]string {
+	for i := range a {
+		a[i] = slices.Concat(a[i], b[i])
 	}
-	return rows
+	return a
 }
 
 func (c *Config) read(s Source, skipEmpty bool) (rows [][]string, err error) {
@@ -132,7 +136,7 @@ func (c *Config) read(s Source, skipEmpty bool) (rows [][]string, err error) {
 			}
 		}
 		if slices.ContainsFunc(row, func(v string) bool { return strings.Contains(v, "\x00") }) {
-			return nil, exit.With(exit.Usage, "add -0 to read the output of find -print0", errors.New("the input contains a NUL byte"))
+			return nil, exit.With(exit.Usage, "add -0 to read the output of find -print0, or --encoding utf-16le for UTF-16", errors.New("the input contains a NUL byte"))
 		}
 		rows = append(rows, row)
 	}
@@ -154,10 +158,23 @@ func (c *Config) readLines(path string) (lines []string, err error) {
 		defer file.Close()
 		from = file
 	}
+	decoder, err := exportjob.Decoder(c.Encoding)
+	if err != nil {
+		return nil, err
+	}
 	// PowerShell writes UTF-16, and other Windows programs a byte order mark.
-	scanner := bufio.NewScanner(transform.NewReader(from, unicode.BOMOverride(transform.Nop)))
+	text := bufio.NewReaderSize(transform.NewReader(from, unicode.BOMOverride(decoder)), lineEndSample)
+	delimiter := []byte(cmp.Or(c.Delimiter, "\n"))
+	head, err := text.Peek(lineEndSample)
+	if err != nil && err != io.EOF {
+		return nil, err
+	}
+	if c.Delimiter == "" && !bytes.Contains(head, delimiter) && bytes.Contains(head, []byte("\r")) {
+		delimiter = []byte("\r")
+	}
+	scanner := bufio.NewScanner(text)
 	scanner.Buffer(nil, maxLine)
-	if delimiter := []byte(cmp.Or(c.Delimiter, "\n")); string(delimiter) != "\n" {
+	if string(delimiter) != "\n" {
 		scanner.Split(func(data []byte, atEOF bool) (int, []byte, error) {
 			if i := bytes.Index(data, delimiter); i >= 0 {
 				return i + len(delimiter), data[:i], nil
@@ -168,6 +185,9 @@ func (c *Config) readLines(path string) (lines []string, err error) {
 		})
 	}
 	for scanner.Scan() {
+		if c.Encoding != "" && strings.Contains(scanner.Text(), "\uFFFD") { // a decoder's mark for damage
+			return nil, fmt.Errorf("line %d of the input is not valid %s: check --encoding", len(lines)+1, c.Encoding)
+		}
 		lines = append(lines, scanner.Text())
 	}
 	if errors.Is(scanner.Err(), bufio.ErrTooLong) {

@@ -68,7 +68,8 @@ func parseTemplate(args []string, line bool, columns int) template {
 }
 
 func parseArgument(text string, script bool, columns int) (a argument) {
-	end, seen := 0, "" // seen is text[:end] with an x for each placeholder
+	end := 0
+	masked := func(text string) string { return placeholderSyntax.ReplaceAllString(text, "x") }
 	for _, at := range placeholderSyntax.FindAllStringIndex(text, -1) {
 		m := placeholderSyntax.FindStringSubmatch(text[at[0]:at[1]])
 		p := placeholder{before: text[end:at[0]], name: strings.TrimPrefix(m[1], "in") + m[3]}
@@ -77,14 +78,14 @@ func parseArgument(text string, script bool, columns int) (a argument) {
 			continue
 		}
 		if script {
-			s := siteAfter(seen + p.before)
+			s := siteOf(masked(text[:at[0]]) + mark + masked(text[at[1]:]))
 			if s.dollar {
 				continue
 			}
 			p.site = &s
 		}
 		a.placeholders = append(a.placeholders, p)
-		end, seen = at[1], seen+p.before+"x"
+		end = at[1]
 	}
 	a.tail = text[end:]
 	return a

@@ -24,6 +24,7 @@ func TestFill_AShellReadsEveryValueAsText(t *testing.T) {
 		`e=; printf %s $e{}`, `e=; printf %s "$e{}"`, `printf %s "${unset:-{}}"`,
 		"# it's {}\nprintf %s {}", `(: $((1<<2)); printf %s "{}")`, `case a in a) printf %s "{}";; esac`,
 		`sh -c "printf %s {}"`, `sh -ec 'printf %s "{}"'`, `sh -c "printf %s '{}'"`, `eval "printf %s {}"`,
+		"cat >/dev/null <<E\nit's\nE\nprintf %s {}", `(printf %s {})`, `: ${#}; printf %s {}`, `sh -c '(printf %s {})'`,
 		`sh -c 'printf %s "$0"' "{}"`, `sh -c "sh -c 'printf %s {}'"`,
 	}
 	t.Chdir(t.TempDir())
@@ -53,7 +54,7 @@ func TestFill_AShellReadsEveryValueAsText(t *testing.T) {
 }
 
 func TestFill_RejectsWhatItCannotQuote(t *testing.T) {
-	for _, script := range []string{"cat <<EOF\n{}\nEOF", "echo $(( {} + 1 ))", `echo \{}`, `sh -c 'echo $(cat {})'`} {
+	for _, script := range []string{"cat <<EOF\n{}\nEOF", "echo $(( {} + 1 ))", `echo \{}`, `sh -c 'echo $(cat {})'`, "echo '{}"} {
 		template := newTemplate([]string{script}, 0)
 		if args, err := template.fill(binding{values: []string{"x[$(touch made)]"}}); err == nil {
 			t.Errorf("%s became %q", script, args)

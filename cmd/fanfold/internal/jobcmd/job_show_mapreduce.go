@@ -131,10 +131,6 @@ func mapReduceRows(rows *output.Rows, r mapreduce.Report) {
 			rows.Add(p.Name+" phase", phaseText(p))
 		}
 	}
-	if r.Counters.InputsDiffering > 0 {
-		rows.Add("warning", "the workers' input files differ from those that the submitter saw: "+
-			"`fanfold job logs` has the patterns")
-	}
 	noticeRows(rows, r.Counters)
 	if r.Incomplete {
 		rows.Add("note", "some tasks are not counted: their results are encoded, too many, or from release 0.2")

@@ -20,6 +20,8 @@ import (
 
 const envUsage = "variable for the commands, also with --remote: NAME=VALUE, or NAME for its value here (repeatable)"
 
+const encodingUsage = "encoding of input text without a byte order mark, such as windows-1252 (default: keep its bytes)"
+
 // mapCmd runs a command in parallel over files or lines.
 func mapCmd(a *cli.App) *cobra.Command {
 	var c filemap.Config
@@ -45,7 +47,8 @@ which is moved to --output when the command succeeds; without {out}, the command
 used. A single argument that contains spaces is run by sh, with the inputs quoted.
 
 Only the stdout of successful attempts is printed. If the command exits with 75, it runs again
-later. 65 fails the input permanently. Any other nonzero code is a failure that is retried.`,
+later. Any other nonzero code, also of a stage within a pipeline, fails the input. --attempts
+retries such a failure, unless the code is 65.`,
 		Example: cli.Examples(
 			"fanfold map --input 'scans/*.png' --output thumbs --ext jpg -- convert {in} -resize 200 {out}",
 			"ls *.log | fanfold map -j 4 -- gzip",
@@ -122,14 +125,13 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 	flags.StringVar(&c.Output, "output", "", "directory or s3:// prefix for the output of each input (default: stdout)")
 	flags.StringVar(&c.Ext, "ext", "", "extension of the files in --output (default: the input's extension)")
 	parallel.define(flags, &c)
-	userinput.CountVar(flags, &c.Attempts, "attempts", 3, "use 1 for no retries", "maximum attempts per input")
+	userinput.CountVar(flags, &c.Attempts, "attempts", 1, "use 1 for no retries", "maximum attempts per input")
 	flags.BoolVar(&c.CopySlow, "copy-slow", false,
 		"speculative execution: start a second copy of the last commands if they run much longer than the rest")
 	flags.StringVar(&need, "need", "", "stop after this many commands have succeeded, as a count or percentage: 10, 90%")
 	flags.StringVar(&c.JobLog, "joblog", "", "append a line per run to this file, in GNU parallel's joblog format")
 	flags.BoolVar(&c.Fresh, "fresh", false, "ignore the progress of earlier runs and process every input")
 	flags.BoolVar(&c.KeepFinished, "keep-finished", false, "keep the results of an unfinished run even if files or variables have changed")
-	flags.BoolVar(&c.Strict, "strict", false, "fail instead of warning if a worker lacks a variable or {out} has no --output")
 	flags.BoolVar(&c.Remote, "remote", false,
 		"run the commands on workers started with fanfold worker exec --allow-commands")
 	flags.StringArrayVar(&env, "env", nil, envUsage)
@@ -143,9 +145,9 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 
 func groupMapFlags(cmd *cobra.Command) {
 	cli.GroupFlags(cmd, "Input", "input", "lines", "arg-file", "link", "colsep", "delimiter", "null",
-		"no-run-if-empty")
+		"encoding", "no-run-if-empty")
 	cli.GroupFlags(cmd, "Output", "output", "ext", "keep-order", "tag", "joblog")
-	cli.GroupFlags(cmd, "Running the commands", "jobs", "env", "remote", "copy-slow", "strict", "dry-run")
+	cli.GroupFlags(cmd, "Running the commands", "jobs", "env", "remote", "copy-slow", "dry-run")
 	cli.GroupFlags(cmd, "Retries and stopping early", "attempts", "timeout", "halt", "need")
 	cli.GroupFlags(cmd, "Resuming and caching", "fresh", "keep-finished", "reuse", "reuse-age", "reuse-size")
 }

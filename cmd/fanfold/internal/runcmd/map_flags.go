@@ -30,12 +30,13 @@ func (p *parallelFlags) define(flags *pflag.FlagSet, c *filemap.Config) {
 	flags.StringArrayVarP(&p.files, "arg-file", "a", nil,
 		"file with the values of an input source, like ::::; repeat it for several sources")
 	flags.BoolVar(&c.Link, "link", false,
-		"pair the values of the sources instead of combining them, repeating shorter sources")
+		"pair the values of the sources instead of combining them; they must have equal lengths")
 	flags.BoolVarP(&p.null, "null", "0", false, "inputs end with a NUL byte, as from find -print0")
 	flags.StringVarP(&p.delimiter, "delimiter", "d", "",
 		`text between inputs, instead of a newline; may contain \0, \t, \r and \n`)
 	flags.StringVarP(&p.colsep, "colsep", "C", "",
 		"regular expression that splits each line into the columns {1}, {2}, ...")
+	flags.StringVar(&c.Encoding, "encoding", "", encodingUsage)
 	flags.BoolVarP(&c.SkipEmpty, "no-run-if-empty", "r", false, "skip empty values of :::, :::: and -a")
 	flags.StringVarP(&p.jobs, "jobs", "j", "",
 		"number of commands to run concurrently: 4, 50% of the CPUs, +2 or -1 (default: the number of CPUs)")
@@ -45,7 +46,7 @@ func (p *parallelFlags) define(flags *pflag.FlagSet, c *filemap.Config) {
 	flags.StringVar(&p.timeout, "timeout", "",
 		"fail an attempt that runs longer than this: seconds, or a duration such as 5m")
 	flags.StringVar(&p.halt, "halt", "",
-		"stop early: now or soon, and fail=N, success=N or done=N, as in now,fail=1; implies --attempts 1 by default")
+		"stop early: now or soon, and fail=N, success=N or done=N, as in now,fail=1")
 }
 
 // apply completes c from the flags and from the arguments, which are the command and its sources.
@@ -69,7 +70,7 @@ func (p *parallelFlags) apply(flags *pflag.FlagSet, args []string, c *filemap.Co
 			return err
 		}
 	}
-	for _, name := range []string{"null", "delimiter", "colsep", "link"} {
+	for _, name := range []string{"null", "delimiter", "colsep", "link", "encoding"} {
 		if flags.Changed(name) && c.Pattern != "" {
 			return exit.Usagef("--%s applies to lines and cannot be combined with --input", name)
 		}
@@ -100,9 +101,6 @@ func (p *parallelFlags) apply(flags *pflag.FlagSet, args []string, c *filemap.Co
 		if err := f.parse(f.text); err != nil {
 			return exit.Usagef("invalid --%s %.40q: %v", f.name, f.text, err)
 		}
-	}
-	if c.Halt.On != "" && !flags.Changed("attempts") {
-		c.Attempts = 1 // otherwise more commands would start while the first failure is retried
 	}
 	if c.Halt.Soon && c.Remote {
 		return exit.Usagef("--halt soon is not supported with --remote: use --halt now")

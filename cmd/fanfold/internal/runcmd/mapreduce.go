@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/streaming"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/sdk/api/exportjob"
 )
 
 // minSplitSize keeps a mistyped unit from creating millions of tasks.
@@ -31,7 +32,8 @@ func mapReduceCmd(a *cli.App) *cobra.Command {
 		Long: `Computes ` + "`cat INPUT | MAPPER | LC_ALL=C sort | REDUCER`" + ` in parallel, with the contract of Hadoop
 Streaming. The mapper reads a file, or part of a large one, on stdin and prints lines. The text
 before a line's first tab, or the whole line, is its key. The reducer reads the sorted lines of one
-partition, which has all lines of its keys. A command that contains spaces is run by sh.
+partition, which has all lines of its keys. A command that contains spaces is run by sh, and fails
+if any stage of its pipeline fails.
 
 The built-in reducer count prints each key with its number of lines, and sum with the sum of the
 numbers that follow it. A line reporter:counter:GROUP,NAME,AMOUNT on stderr adds to a counter.
@@ -106,6 +108,8 @@ With --remote, the workers also write the files of --output if that is a bucket.
 		"order these fields from high to low, as in --descending=2 (field 1 if no value is given)")
 	flags.Lookup("descending").NoOptDefVal = "1"
 	flags.StringVar(&c.Compress, "compress", "", "compress the files in --output: gzip or zstd")
+	flags.BoolVar(&c.AllowEmpty, "allow-empty", false, "let a result without lines replace the lines in --output")
+	flags.StringVar(&c.Encoding, "encoding", "", encodingUsage)
 	flags.StringVar(&timeout, "timeout", "", "fail an attempt if one process runs longer than this: seconds, or a duration such as 5m")
 	flags.StringArrayVar(&env, "env", nil, envUsage)
 	flags.StringArrayVar(&c.Files, "file", nil,
@@ -123,7 +127,6 @@ With --remote, the workers also write the files of --output if that is a bucket.
 	flags.BoolVar(&c.CopySlow, "copy-slow", false,
 		"speculative execution: start a second copy of the last tasks if they run much longer than the rest")
 	flags.BoolVar(&c.Fresh, "fresh", false, "ignore the progress of earlier runs")
-	flags.BoolVar(&c.Strict, "strict", false, "with --remote, fail instead of warning if a worker lacks a variable or a file is too large to ship")
 	flags.BoolVar(&c.Remote, "remote", false,
 		"run the commands on workers started with fanfold worker exec --allow-commands")
 	return cmd
@@ -143,6 +146,12 @@ func checkMapReduce(cmd *cobra.Command, c *streaming.Config, splitSize string) e
 		if flag := cmd.Flags().Lookup(name); flag.Changed && strings.TrimSpace(flag.Value.String()) == "" {
 			return exit.Usagef("--%s is empty: omit the flag for its default", name)
 		}
+	}
+	if c.AllowEmpty && c.Output == "" {
+		return exit.Usagef("--allow-empty requires --output")
+	}
+	if _, err := exportjob.Decoder(c.Encoding); err != nil {
+		return exit.With(exit.Usage, "", err)
 	}
 	if c.SkipLines < 0 {
 		return exit.Usagef("--skip-lines must not be negative")

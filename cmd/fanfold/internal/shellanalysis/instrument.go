@@ -8,18 +8,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/syntax"
 )
-
-// ReportFD is the file descriptor to which an instrumented line reports. Standard error would not
-// do, because the line may redirect it to its output.
-const ReportFD = 9
-
-// stageLine starts the report of a stage that has failed. The exit code, a comma and the program
-// follow.
-const stageLine = "reporter:stage:"
 
 const (
 	// brokenPipe is the exit code of a stage that was still writing when the next one had finished.
@@ -38,7 +31,7 @@ var helpers = strings.Join([]string{
 	`fanfold_chained() { case $(set +o) in *"-o pipefail"*) "$@";; *) "$@" || return $(($? == 1 ? ` + noMatch + ` : $?));; esac; }`,
 	`fanfold_stop() { [ "$1" = ` + noMatch + ` ] || return "$1"; exit 0; }`,
 	// fanfold_report CODE HARMLESS NAME, and fanfold_stage TRAP COMMAND...: see rewriter.stage.
-	`fanfold_report() { case $1 in 0|` + brokenPipe + `|"$2") ;; *) echo "` + stageLine + `$1,$3" 2>/dev/null >&` + strconv.Itoa(ReportFD) + ` || :;; esac; }`,
+	`fanfold_report() { case $1 in 0|` + brokenPipe + `|"$2") ;; *) echo "$1,$3" 2>/dev/null >&` + strconv.Itoa(reportFD) + ` || :;; esac; }`,
 	`fanfold_stage() ( trap "$1" EXIT; shift; ("$@"); exit )`,
 	`fanfold_return() { return "$1"; }`,
 	// Some shells do not export the assignments that precede a function.
@@ -52,8 +45,9 @@ var (
 	programName = regexp.MustCompile(`^[-\w./+]{1,100}$`)
 	expansion   = regexp.MustCompile(`__fanfold_(\d+)__`)
 	// volatile matches the variables that every command changes and that cannot be restored.
-	volatile = regexp.MustCompile(`\$\{?(_\b|#?(?i:PIPESTATUS))`)
-	errTrap  = regexp.MustCompile(`(?s)\btrap\s.*\sERR\b`)
+	volatile  = regexp.MustCompile(`\$\{?(_\b|#?(?i:PIPESTATUS))`)
+	errTrap   = regexp.MustCompile(`(?s)\btrap\s.*\sERR\b`)
+	condition = regexp.MustCompile(`^(\[\[?|test|!)\s|\bgrep\s`)
 	// launchers run a command that follows their own arguments. For any other program, the words
 	// sh -c may be data.
 	launchers = slices.Concat(shells, wrappers, strings.Fields(`apptainer bundle busybox chroot chrt conda doas docker find flock ionice kubectl
@@ -65,26 +59,32 @@ var (
 //
 //   - A grep whose exit code can become that of the line succeeds if no line matches, which is
 //     normal for one part of an input. Other programs that exit with 1 still fail.
-//   - A failing stage of a pipeline, whose exit code the shell would discard, reports it on
-//     ReportFD. See [FailedStage].
+//   - A failing stage of a pipeline, whose exit code the shell would discard, reports it to
+//     [WatchStages]. Pipelines in conditions do not: after if, while, until and !, and before ||.
 //
 // A line that cannot be parsed is returned unchanged.
 func Instrument(line string) string { return instrument(line, final) }
 
-// FailedStage decodes a line that an instrumented pipeline has reported.
-func FailedStage(line string) (program string, code int, ok bool) {
-	rest, ok := strings.CutPrefix(line, stageLine)
-	number, program, _ := strings.Cut(rest, ",")
-	code, err := strconv.Atoi(number)
-	return program, code, ok && err == nil
+// InstrumentStages returns the arguments of a process whose script, if it has one, reports failing
+// stages as with [Instrument]. The script's exit code stays the same, also for a grep.
+func InstrumentStages(args []string) []string {
+	if !slices.Contains(launchers, filepath.Base(args[0])) {
+		return args
+	}
+	for i, arg := range args {
+		if !strings.HasPrefix(arg, "-") && IsScript(args[:i]) {
+			return slices.Concat(args[:i], []string{instrument(arg, inner)}, args[i+1:])
+		}
+	}
+	return args
 }
 
 func instrument(line string, pos position) string {
-	file := parse(line)
+	file := Parse(line)
 	if file == nil {
 		return line
 	}
-	w := rewriter{line: line}
+	w := rewriter{line: line, timed: map[uint]uint{}}
 	w.list(file.Stmts, pos)
 	if len(w.edits) == 0 {
 		return line
@@ -103,7 +103,7 @@ func instrument(line string, pos position) string {
 type position int
 
 const (
-	inner   position = iota // the line tests or discards it
+	inner   position = iota // it must stay as it is
 	final                   // it can become that of the line
 	chained                 // the command precedes && and a final grep, so its failure ends the line
 )
@@ -112,6 +112,9 @@ const (
 type rewriter struct {
 	line  string
 	edits []edit
+	// timed has the offset of `time` by that of the stage after it. In some shells it is a program,
+	// which cannot run a subshell or a helper.
+	timed map[uint]uint
 }
 
 type edit struct {
@@ -138,27 +141,76 @@ func (w *rewriter) list(all []*syntax.Stmt, pos position) (grep bool) {
 	return w.statement(all[len(all)-1], pos, false)
 }
 
-// statement instruments s, and reports whether its exit code can be that of a grep. piped means
+// statement instruments s, and reports whether its exit code 1 can mean "no match". piped means
 // that it is a stage of a pipeline other than the last one.
 func (w *rewriter) statement(s *syntax.Stmt, pos position, piped bool) (grep bool) {
-	if s.Negated || s.Background {
+	if s.Negated {
 		return false
 	}
+	if s.Background {
+		pos = inner
+	}
+	harmless := false
 	switch c := s.Cmd.(type) {
 	case *syntax.BinaryCmd:
-		return w.binary(c, pos, piped)
+		return w.binary(c, pos, piped) && !s.Background
+	case *syntax.CallExpr:
+		w.substitutions(c)
+		return len(c.Args) > 0 && w.call(s, c, pos, piped) && !s.Background
 	case *syntax.Block:
-		return w.list(c.Stmts, pos)
+		grep = w.list(c.Stmts, pos)
 	case *syntax.Subshell:
-		return w.list(c.Stmts, pos)
+		grep = w.list(c.Stmts, pos)
 	case *syntax.IfClause:
 		for ; c != nil; c = c.Else {
 			grep = w.list(c.Then, pos) || grep
 		}
-	case *syntax.CallExpr:
-		return len(c.Args) > 0 && w.call(s, c, pos, piped)
+	case *syntax.CaseClause:
+		for _, item := range c.Items {
+			harmless = w.list(item.Stmts, inner) || harmless
+		}
+	case *syntax.ForClause:
+		harmless = w.loop(c.Do)
+	case *syntax.WhileClause:
+		harmless = w.loop(c.Do)
+	case *syntax.FuncDecl:
+		w.statement(c.Body, inner, false)
+	case *syntax.TimeClause:
+		if c.Stmt != nil {
+			w.timed[c.Stmt.Pos().Offset()] = c.Pos().Offset()
+			w.statement(c.Stmt, inner, false)
+		}
+		return false
+	default:
+		return false
 	}
-	return grep
+	if piped {
+		w.stage(s, harmless || (grep && pos != final))
+	}
+	return grep && !s.Background
+}
+
+// loop instruments the body of a loop, and reports whether the body ends with a filter, as in
+// `[ -s "$f" ] && cat "$f"`. The loop's exit code is then 1 whenever its last item is left out.
+func (w *rewriter) loop(body []*syntax.Stmt) (filters bool) {
+	if grep := w.list(body, inner); grep || len(body) == 0 {
+		return grep
+	}
+	last, ok := body[len(body)-1].Cmd.(*syntax.BinaryCmd)
+	return ok && last.Op == syntax.AndStmt && condition.MatchString(w.text(last.X))
+}
+
+// substitutions instruments the pipelines in the $(...) of a command. Backquotes would need
+// another level of escapes.
+func (w *rewriter) substitutions(c *syntax.CallExpr) {
+	script := scriptOf(c) // it is replaced as a whole
+	syntax.Walk(c, func(node syntax.Node) bool {
+		sub, ok := node.(*syntax.CmdSubst)
+		if ok && !sub.Backquotes {
+			w.list(sub.Stmts, inner)
+		}
+		return !ok && node != syntax.Node(script)
+	})
 }
 
 func (w *rewriter) binary(c *syntax.BinaryCmd, pos position, piped bool) (grep bool) {
@@ -167,6 +219,7 @@ func (w *rewriter) binary(c *syntax.BinaryCmd, pos position, piped bool) (grep b
 	switch {
 	case pipe && pos == final:
 		w.statement(c.X, final, true)
+	case c.Op == syntax.OrStmt: // the line handles a failure on the left
 	case and && pos == chained:
 		grep = w.statement(c.X, chained, false) || grep
 	case and && pos == final && grep:
@@ -184,9 +237,8 @@ func (w *rewriter) call(s *syntax.Stmt, c *syntax.CallExpr, pos position, piped 
 	if script := scriptOf(c); script != nil {
 		w.script(script, pos, slices.Contains(launchers, w.program(c)))
 	}
-	// With set -E, the stage's subshells would run an ERR trap that the original does not.
-	if piped && !errTrap.MatchString(w.line) {
-		w.stage(s, c, grep && pos != final)
+	if piped {
+		w.stage(s, grep && pos != final)
 	}
 	if grep && pos == final {
 		w.prefix(c, "fanfold_final")
@@ -207,27 +259,37 @@ func (w *rewriter) prefix(c *syntax.CallExpr, helper string) {
 
 // stage makes a stage of a pipeline report its failure. It uses a trap, which also runs when set -e
 // ends the stage, and a second subshell, in which the stage may call exec or set its own trap.
-func (w *rewriter) stage(s *syntax.Stmt, c *syntax.CallExpr, mayNotMatch bool) {
-	name, harmless := c.Args[0].Lit(), 0
-	if !programName.MatchString(name) || expansion.MatchString(name) {
-		name = "a command"
+func (w *rewriter) stage(s *syntax.Stmt, mayNotMatch bool) {
+	// With set -E, the stage's subshells would run an ERR trap that the original does not.
+	if errTrap.MatchString(w.line) {
+		return
+	}
+	name, harmless := "a command", 0
+	call, simple := s.Cmd.(*syntax.CallExpr)
+	if simple && programName.MatchString(w.text(call.Args[0])) && !expansion.MatchString(w.text(call.Args[0])) {
+		name = w.text(call.Args[0])
 	}
 	if mayNotMatch {
 		harmless = 1
 	}
 	trap := fmt.Sprintf(`'fanfold_report "$?" %d "%s"'`, harmless, name)
-	start, end := s.Pos().Offset(), c.End().Offset()
+	start, end := s.Pos().Offset(), s.Cmd.End().Offset()
 	for _, r := range s.Redirs {
 		end = max(end, r.Word.End().Offset()) // the body of a here-document follows later
 	}
-	switch text, program := w.line[start:end], w.program(c); {
-	case !expansion.MatchString(text) && !volatile.MatchString(text):
-		w.insert(start, ` (fanfold_code=$?; trap `+trap+` EXIT; fanfold_return "$fanfold_code" && :; (`)
-		w.insert(end, "); exit)")
+	keyword, timed := w.timed[start]
+	if timed {
+		start = keyword
+	}
+	switch text := w.line[start:end]; {
+	case (!simple || !expansion.MatchString(text)) && !volatile.MatchString(text):
+		w.insert(start, ` (fanfold_code=$?; trap `+trap+` EXIT; fanfold_return "$fanfold_code" && :; ( `)
+		w.insert(end, " ); exit)")
+	case !simple, timed:
 	// What the outer shell expands is code here, and a ; or # in it would end the stage before the
 	// parentheses do. A prefix is safe, unless the program is unknown or shares the helper's $@.
-	case !expansion.MatchString(program) && !slices.Contains([]string{".", "source", "eval"}, program):
-		w.prefix(c, "fanfold_stage "+trap)
+	case !expansion.MatchString(w.program(call)) && !slices.Contains([]string{".", "source", "eval"}, w.program(call)):
+		w.prefix(call, "fanfold_stage "+trap)
 	}
 }
 
@@ -251,6 +313,9 @@ func scriptOf(c *syntax.CallExpr) *syntax.Word {
 // replaced by tokens meanwhile. Unquoted ones would be split into words, so they leave it
 // unchanged. Unless a launcher runs it, it changes only if the rule for a final grep requires that.
 func (w *rewriter) script(word *syntax.Word, pos position, launched bool) {
+	if !utf8.ValidString(w.text(word)) { // the syntax tree does not have its bytes
+		return
+	}
 	if pos == chained {
 		pos = inner
 	}

@@ -3,14 +3,13 @@
 package shellanalysis
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
 )
 
-// outcome is what a shell did with a line. failed has the programs of the stages that it reported.
+// outcome is what a shell did with a line. failed is the program of the first stage that it reported.
 type outcome struct {
 	stdout, failed string
 	code           int
@@ -25,17 +24,19 @@ func withShells(t *testing.T, input string, test func(t *testing.T, run func(lin
 		t.Run(shell, func(t *testing.T) {
 			inScratch(t, map[string]string{"in.txt": input, "lib.sh": "parse() { head -1; false; echo end; }\n", "steps.sh": "head -1; false; echo end\n"})
 			test(t, func(line string) outcome {
-				var stdout, stderr strings.Builder
-				cmd := exec.Command(shell, "-c", fmt.Sprintf("exec %d>&2 2>/dev/null; %s", ReportFD, line))
-				cmd.Args[0], cmd.Stdin, cmd.Stdout, cmd.Stderr = "sh", strings.NewReader(input), &stdout, &stderr
+				var stdout strings.Builder
+				cmd := exec.Command(shell, "-c", line)
+				cmd.Args[0], cmd.Stdin, cmd.Stdout = "sh", strings.NewReader(input), &stdout
+				finish, err := WatchStages(cmd)
+				if err != nil {
+					t.Fatal(err)
+				}
 				if err := cmd.Run(); cmd.ProcessState == nil {
 					t.Fatal(err)
 				}
 				o := outcome{stdout: stdout.String(), code: cmd.ProcessState.ExitCode()}
-				for line := range strings.Lines(stderr.String()) {
-					if program, _, ok := FailedStage(strings.TrimSpace(line)); ok {
-						o.failed += program
-					}
+				if stage := finish(); stage != nil {
+					o.failed = stage.Program
 				}
 				return o
 			})
@@ -84,6 +85,25 @@ func TestInstrument_ChangesOnlyTheExitCodeOfAGrepWithoutMatches(t *testing.T) {
 		{"{ false | cat; } 2>&1", 0, "false"},
 		{`bash -o pipefail -c "${PROGRAM:-cat} | grep x"`, 0, ""},
 		{"yes | head -1", 0, ""},
+		{"(false) | cat", 0, "a command"},
+		{"(cat; exit 3) 2>&1 | cat", 0, "a command"},
+		{"{ (false) | cat; } | cat", 0, "a command"},
+		{"for i in 1 2; do false; done | cat", 0, "a command"},
+		{"for i in 1 2; do [ $i = 1 ] && echo $i; done | cat", 0, ""},
+		{"while read -r w; do false | cat; done", 0, "false"},
+		{"case a in a) false | cat;; esac", 0, "false"},
+		{"f() { false | cat; }; f", 0, "false"},
+		{"false | cat & wait", 0, "false"},
+		{`n=$(false | wc -l); echo "$(echo a | cat)" $n`, 0, "false"},
+		{"cat missing\xff | cat", 0, "cat"},
+		{"(yes) | head -1", 0, ""},
+		{"bash -c 'time false | cat'", 0, "false"},
+		{"(grep x) | cat; true", 0, ""},
+		{"(false || true) | cat", 0, ""},
+		{"false | cat || true", 0, ""},
+		{"if false | cat; then echo yes; fi", 0, ""},
+		{"while false | grep x; do :; done", 0, ""},
+		{"! false | grep x", 0, ""},
 		{"cat <<E | grep x\nx\nE", 0, ""},
 		{"cat > words <<E\nx\nE\ngrep -f words", 0, ""},
 		{"grep x <<-E\n\ta\n\tE", 0, ""},
@@ -112,6 +132,21 @@ func TestInstrument_ChangesOnlyTheExitCodeOfAGrepWithoutMatches(t *testing.T) {
 		for _, c := range cases {
 			if got, want := run(Instrument(c.line)), (outcome{run(c.line).stdout, c.failed, c.code}); got != want {
 				t.Errorf("%s\n\tgot %#v, want %#v", c.line, got, want)
+			}
+		}
+	})
+}
+
+func TestInstrumentStages_KeepsEveryExitCode(t *testing.T) {
+	lines, err := os.ReadFile("testdata/unchanged.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	withShells(t, "b 1\né 2\na 3\n", func(t *testing.T, run func(string) outcome) {
+		for line := range strings.SplitSeq(string(lines)+"\n--\ncat | grep x\n--\ngrep x | cat", "\n--\n") {
+			got, want := run(InstrumentStages([]string{"sh", "-c", line})[2]), run(line)
+			if got.stdout != want.stdout || got.code != want.code {
+				t.Errorf("%s\n\tgot %#v, want %#v", line, got, want)
 			}
 		}
 	})

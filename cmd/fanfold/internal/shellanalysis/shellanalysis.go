@@ -4,10 +4,12 @@
 package shellanalysis
 
 import (
+	"bytes"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"mvdan.cc/sh/v3/syntax"
 )
@@ -44,9 +46,16 @@ func IsScript(words []string) bool {
 	return false
 }
 
-// parse returns nil for a line that is not valid. Bash's syntax includes that of sh.
-func parse(line string) *syntax.File {
-	file, err := syntax.NewParser().Parse(strings.NewReader(line), "")
+// Parse returns nil for a line that is not valid. Bash's syntax includes that of sh. Shells accept
+// bytes that are not UTF-8, as in file names, so the tree has a question mark for each.
+func Parse(line string) *syntax.File {
+	text := []byte(line)
+	for i, r := range line {
+		if r == utf8.RuneError && !strings.HasPrefix(line[i:], "\uFFFD") {
+			text[i] = '?'
+		}
+	}
+	file, err := syntax.NewParser().Parse(bytes.NewReader(text), "")
 	if err != nil {
 		return nil
 	}

@@ -1,7 +1,6 @@
 package shellanalysis
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -37,28 +36,16 @@ func (n Names) SetVariables() []string {
 	return slices.DeleteFunc(slices.Clone(n.Required), func(name string) bool { return os.Getenv(name) == "" })
 }
 
-// onWorker precedes the worker's name in a warning.
-const onWorker = " on worker "
-
-// CheckVariables looks for variables that had a value where a command was submitted, and are unset
-// on this worker. env has those that were sent along. They are warnings if lenient is set, because
-// the command may not need them, and otherwise an error.
-func CheckVariables(worker string, names, env []string, lenient bool) (warnings []string, _ error) {
+// CheckVariables fails if a variable that had a value where a command was submitted is unset on
+// this worker. env has those that were sent along.
+func CheckVariables(worker string, names, env []string) error {
 	for _, name := range names {
-		if _, set := os.LookupEnv(name); set || slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, name+"=") }) {
-			continue
+		_, set := os.LookupEnv(name)
+		sent := slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, name+"=") })
+		if !set && !sent {
+			const text = "the command uses $%s, which is not set on worker %s: add --env %[1]s to pass its value"
+			return fmt.Errorf(text, name, worker)
 		}
-		text := fmt.Sprintf("the command uses $%s, which is not set%s: add --env %[1]s to pass its value", name, onWorker+worker)
-		if !lenient {
-			return nil, errors.New(text)
-		}
-		warnings = append(warnings, "warning: "+text+", and --fresh to discard the results without it")
 	}
-	return warnings, nil
-}
-
-// WarningKey returns the part of a warning that is the same on all workers.
-func WarningKey(warning string) string {
-	key, _, _ := strings.Cut(warning, onWorker)
-	return key
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/syntax"
@@ -30,8 +31,8 @@ func (a *analyzer) fields(words ...*syntax.Word) (all []string) {
 }
 
 func (a *analyzer) line(text string) {
-	file := parse(text)
-	if file == nil || a.nesting == maxNesting {
+	file := Parse(text)
+	if file == nil || !utf8.ValidString(text) || a.nesting == maxNesting {
 		a.ReadOnly = false
 		a.quoted(text)
 		return

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,7 +39,6 @@ type runner struct {
 	env      []string
 	dir      func(context.Context) (string, error) // returns the working directory; nil means the current one
 	showLine func(line string)                     // shows a line of standard error; may be nil
-	warn     func(text string)                     // shows a warning; may be nil
 	// ended, if set, is called after each process. An error fails its task.
 	ended   func() error
 	running *sync.WaitGroup
@@ -91,7 +89,11 @@ func (r *runner) run(task context.Context, args, env []string, in io.Reader, out
 	}
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir, cmd.Env, cmd.WaitDelay = dir, slices.Concat(r.env, env), killAfter
-	logged := stderrReader{showLine: r.showLine, warn: r.warn}
+	finish, err := shellanalysis.WatchStages(cmd)
+	if err != nil {
+		return err
+	}
+	logged := stderrReader{showLine: r.showLine}
 	var copyErr error
 	startErr, err := withPipes(ctx, cmd, in, func(stdout io.Reader) {
 		_, copyErr = io.CopyBuffer(out, stdout, make([]byte, pipeSize/4))
@@ -99,6 +101,7 @@ func (r *runner) run(task context.Context, args, env []string, in io.Reader, out
 			cancel()
 		}
 	}, func(stderr io.Reader) { logged.read(ctx, stderr) })
+	stage := finish()
 	if err = cmp.Or(context.Cause(task), err, copyErr); err != nil {
 		return err
 	}
@@ -112,7 +115,7 @@ func (r *runner) run(task context.Context, args, env []string, in io.Reader, out
 	if exectask.EndedByShutdown(ctx, cmd.ProcessState) {
 		return sdk.ErrDraining
 	}
-	return exitError(cmd.ProcessState, logged.last)
+	return exitError(cmd.ProcessState, stage, logged.last)
 }
 
 // compressedStart matches the first bytes of gzip, zstd, xz and bzip2, as text in Latin-1.
@@ -137,10 +140,13 @@ func (p *plainText) Write(b []byte) (int, error) {
 	return p.to.Write(b)
 }
 
-// exitError returns the task's error for a command that has exited, or nil for success. stderr is
-// the last line that the command logged.
-func exitError(end *os.ProcessState, stderr string) error {
+// exitError returns the task's error for a command that has exited, or nil for success. stage is
+// nil unless a pipeline has reported one, and stderr is the last line that the command logged.
+func exitError(end *os.ProcessState, stage *shellanalysis.StageError, stderr string) error {
 	code, err := end.ExitCode(), errors.New(end.String())
+	if code == 0 && stage != nil {
+		code, err = stage.Code, stage
+	}
 	if stderr != "" {
 		err = fmt.Errorf("%s (%w)", stderr, err)
 	}
@@ -177,9 +183,6 @@ func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr 
 	enlarge(ends[1])
 	enlarge(ends[2])
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = ends[0], ends[3], ends[5]
-	if runtime.GOOS != "windows" {
-		cmd.ExtraFiles = append(make([]*os.File, shellanalysis.ReportFD-3), ends[5])
-	}
 	outputs := [2]*outputPipe{{pipe: ends[2]}, {pipe: ends[4]}}
 	var copying sync.WaitGroup
 	copying.Go(func() {
@@ -241,8 +244,8 @@ func (o *outputPipe) Read(to []byte) (int, error) {
 
 // stderrReader reads a command's standard error, which carries counter updates and log lines.
 type stderrReader struct {
-	showLine, warn func(string)
-	last           string // the last log line that was not a status line
+	showLine func(string)
+	last     string // the last log line that was not a status line
 }
 
 func (d *stderrReader) read(ctx context.Context, stderr io.Reader) {
@@ -256,12 +259,6 @@ func (d *stderrReader) read(ctx context.Context, stderr io.Reader) {
 		report := line[max(0, strings.LastIndex(line, reportLine)):] // it may follow a progress bar
 		if name, n, ok := parseCounter(report); ok && (report == line || strings.HasSuffix(line, "\r"+report)) {
 			data.Count(ctx, name, n)
-		} else if program, code, ok := shellanalysis.FailedStage(report); ok {
-			warning := fmt.Sprintf("warning: %s exited with %d within a pipeline, so output may be missing", program, code)
-			sdk.Log(ctx).Warn(warning)
-			if d.warn != nil {
-				d.warn(warning)
-			}
 		} else if strings.TrimSpace(line) != "" {
 			sdk.Log(ctx).Info(line)
 			if strings.HasPrefix(line, statusLine) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/shellanalysis"
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -102,8 +101,8 @@ func (s *session) showRemoteErrors(ctx context.Context, since time.Time) {
 func (s *session) warnOnce(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if key := shellanalysis.WarningKey(text); len(s.warnings) < maxRemoteLines && !slices.Contains(s.warnings, key) {
-		s.warnings = append(s.warnings, key)
+	if len(s.warnings) < maxRemoteLines && !slices.Contains(s.warnings, text) {
+		s.warnings = append(s.warnings, text)
 		s.display.Note(text)
 	}
 }

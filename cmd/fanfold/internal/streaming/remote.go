@@ -43,12 +43,8 @@ func Commands(queue string) (tasks []sdk.Registrable, wait func()) {
 		if err := json.Unmarshal([]byte(cmp.Or(headers[extendedSpecHeader], headers[specHeader])), &spec); err != nil {
 			return data.Pipeline{}, sdk.Permanent(errors.New("the job contains no commands: submit it with `fanfold mapreduce --remote`"))
 		}
-		warnings, err := shellanalysis.CheckVariables(sdk.Info(ctx).Worker, spec.Variables, spec.Env, spec.Lenient)
-		if err != nil {
+		if err := shellanalysis.CheckVariables(sdk.Info(ctx).Worker, spec.Variables, spec.Env); err != nil {
 			return data.Pipeline{}, sdk.Permanent(err)
-		}
-		for _, warning := range warnings {
-			sdk.Log(ctx).Warn(warning)
 		}
 		dir := workDir{spec: &spec}
 		pipeline := spec.pipeline(&runner{env: os.Environ(), dir: dir.prepare, running: running})

@@ -66,9 +66,6 @@ func (s *session) resume(ctx context.Context) (bool, error) {
 			return false, err
 		}
 		s.removeProbe(ctx, exportjob.ProbeName(earlier.Export))
-		if err := s.removeMarker(ctx); err != nil {
-			return false, err
-		}
 	}
 	status, err := s.client.Status(ctx, earlier.Job)
 	if errors.Is(err, sdk.ErrNotFound) {
@@ -115,6 +112,8 @@ func (s *session) whyStartOver(earlier checkpoint, status *sdk.JobStatus) string
 	const since = " has changed since the last run"
 	stale := s.mapping.Stale(earlier.Map, earlier.Outputs)
 	switch {
+	case earlier.Rules != currentRules:
+		return "the version of Fanfold" + since
 	case earlier.Inputs != s.checkpoint.Inputs:
 		return "an input" + since
 	case stale != nil:

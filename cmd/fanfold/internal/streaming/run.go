@@ -20,7 +20,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/exportjob"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -34,11 +33,12 @@ type Config struct {
 	Files      []string // files and directories that the commands need
 	SplitBytes int64    // 0 derives it from the input size
 	SkipLines  int      // lines to skip at the start of each file
+	Encoding   string   // of the inputs that have no byte order mark; "" keeps their bytes
 	Parallel   int      // concurrent tasks; ignored if Remote is set
 	Attempts   int
 	CopySlow   bool // speculative execution: run slow tasks twice
 	Fresh      bool // do not resume
-	Strict     bool // fail if a remote command may lack a file or variable
+	AllowEmpty bool // an empty result may replace the rows in Output
 	// Remote runs the commands on the workers that serve RemoteQueue instead of in this process.
 	Remote      bool
 	RemoteQueue string
@@ -85,10 +85,7 @@ func Run(ctx context.Context, c Config) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.state.close(err == nil)) }()
-	if err := s.removeMarker(ctx); err != nil {
-		return accessError(ctx, fmt.Errorf("--output: %w", err))
-	}
-	s.runner = runner{env: os.Environ(), showLine: s.display.Note, warn: s.warnOnce, running: new(sync.WaitGroup)}
+	s.runner = runner{env: os.Environ(), showLine: s.display.Note, running: new(sync.WaitGroup)}
 	s.runner.ended = func() error { return s.observe(false) }
 	// Keep the data store beside the embedded node, so that both are deleted together.
 	if c.Cluster == "" && s.checkpoint.Store == "" {
@@ -114,6 +111,7 @@ func Run(ctx context.Context, c Config) (err error) {
 // prepare records the present versions in the checkpoint, and selects the files to ship.
 func (s *session) prepare(ctx context.Context) (err error) {
 	s.checkpoint = checkpoint{Store: os.Getenv(data.AddressVariable), Map: s.mapping.Start, Reducer: s.Spec.Reducer, Reduce: s.reducing.Start}
+	s.checkpoint.Rules = currentRules
 	if s.checkpoint.Inputs, err = s.inputVersion(ctx); err != nil {
 		return err
 	}
@@ -125,22 +123,9 @@ func (s *session) prepare(ctx context.Context) (err error) {
 	}
 	if s.Remote {
 		s.files, err = s.selectFiles(s.all)
-		parts := append(s.files.names(), s.Spec.encode())
-		if s.Strict {
-			parts = append(parts, "strict")
-		}
-		s.checkpoint.Remote = resume.KeyOf(parts...).Name()
-		s.Spec.Lenient = !s.Strict && len(s.Spec.Variables) > 0 // not in the key, so that a job of release 0.4 resumes
+		s.checkpoint.Remote = resume.KeyOf(append(s.files.names(), s.Spec.encode())...).Name()
 	}
 	return err
-}
-
-// removeMarker removes the _SUCCESS of an earlier run, which would outlast a failure of this one.
-func (s *session) removeMarker(ctx context.Context) error {
-	if _, err := os.Stat(s.Output); s.Output == "" || (err != nil && !strings.Contains(s.Output, "://")) {
-		return nil
-	}
-	return exportjob.RemoveSuccess(ctx, s.Output)
 }
 
 func (s *session) run(ctx context.Context) error {
@@ -193,9 +178,7 @@ func (s *session) submit(ctx context.Context, hashLimit int64) error {
 	for _, pattern := range s.Inputs {
 		source = source.And(data.Lines(pattern))
 	}
-	if s.SkipLines > 0 {
-		source = source.With(data.ReadOptions{SkipLines: s.SkipLines})
-	}
+	source = source.With(data.ReadOptions{SkipLines: s.SkipLines, Encoding: s.Encoding})
 	place := sdk.OnVersion(job)
 	if s.Remote {
 		var err error
@@ -289,8 +272,10 @@ func failure(job *sdk.JobStatus) error {
 	if sdk.StateOf(job) == sdk.Canceled {
 		return exit.With(exit.JobCanceled, "", fmt.Errorf("job %s was canceled: %s", job.GetId(), job.GetCancelReason()))
 	}
+	// The readers name their option as a Go program sets it.
+	message := strings.ReplaceAll(job.GetError().GetMessage(), "ReadOptions.Encoding", "--encoding")
 	return exit.With(exit.JobFailed, "fix the cause and run the same command line to resume, or add --fresh to start over",
-		fmt.Errorf("%s failed: %s", job.GetError().GetStep(), output.OneLine(job.GetError().GetMessage())))
+		fmt.Errorf("%s failed: %s", job.GetError().GetStep(), output.OneLine(message)))
 }
 
 // deliver writes the result and the counters. If that fails, the next run writes all of it again.

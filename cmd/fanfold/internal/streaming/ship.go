@@ -105,14 +105,10 @@ func (c *Config) selectFiles(w *resume.Watch) (_ shipment, err error) {
 		case use.Code() || declared:
 		case named+info.Size() <= maxNamedBytes:
 			named += info.Size()
-		default: // the workers may have it, as in `cd /shared && tool large.db`
-			problem := fmt.Errorf("%s is not shipped, because the files that the commands name exceed %d MiB", output.OneLine(path), maxNamedBytes>>20)
-			hint := "add --file " + output.OneLine(path) + " to ship it anyway, or give a path that the workers have"
-			if c.Strict {
-				return nil, exit.With(exit.Usage, hint, problem)
-			}
-			fmt.Fprintf(c.Err, "warning: %v: %s\n", problem, hint)
-			continue
+		default:
+			problem := fmt.Errorf("%s cannot be shipped, because the files that the commands name exceed %d MiB", output.OneLine(path), maxNamedBytes>>20)
+			hint := "add --file " + output.OneLine(path) + " to ship it anyway, or give an absolute path that the workers have"
+			return nil, exit.With(exit.Usage, hint, problem)
 		}
 		if err := files.add(path, path); err != nil {
 			return nil, err

@@ -35,9 +35,6 @@ type Spec struct {
 	Files []string `json:"files,omitempty"`
 	// Variables are named by the commands and set on the submitting machine.
 	Variables []string `json:"variables,omitempty"`
-	// Lenient makes a missing variable a warning. The submitter asks for that, because one of
-	// release 0.4 relies on the error.
-	Lenient bool `json:"lenient,omitempty"`
 
 	// See header for the remaining fields.
 

@@ -38,7 +38,13 @@ type checkpoint struct {
 	CopySlow bool `json:"copy_slow,omitempty"`
 	// Export is the job with which the workers write the output, once there is one.
 	Export string `json:"export,omitempty"`
+	// Rules is the currentRules of the release that submitted Job.
+	Rules int `json:"rules,omitempty"`
 }
+
+// currentRules increases when the same command line gives other results. Up to release 0.9, lines
+// kept their carriage returns, and a mapper succeeded although a stage of its pipeline had failed.
+const currentRules = 1
 
 // keepState is how long an unfinished job can be resumed. Its files may be as large as its input.
 const keepState = 7 * 24 * time.Hour

@@ -12,9 +12,9 @@ import (
 // because releases up to 0.8 printed the values with the verb for that. A new field of Spec may add
 // to the text only when it is set.
 func (c *Config) identity(cwd string, spec Spec) string {
-	return fmt.Sprintf("[]interface {}{%q, %t, %q, %s, %q, %s, %s, %d, %d}",
+	return fmt.Sprintf("[]interface {}{%q, %t, %q, %s, %q, %s, %s, %d, %d}%s",
 		c.Cluster, c.Remote, cwd, stringList(c.Inputs), c.Output, spec.identity(), stringList(c.Files),
-		c.SplitBytes, c.SkipLines)
+		c.SplitBytes, c.SkipLines, c.Encoding)
 }
 
 func (s Spec) identity() string {
@@ -29,7 +29,7 @@ func (s Spec) identity() string {
 		"Store:" + strconv.Quote(s.Store),
 		"Files:" + stringList(s.Files),
 		"Variables:" + stringList(s.Variables),
-		"Lenient:" + strconv.FormatBool(s.Lenient),
+		"Lenient:false",
 		"Descending:" + intList(s.Descending),
 		"Separator:0x" + strconv.FormatUint(uint64(s.Separator), 16),
 		"Timeout:" + strconv.FormatInt(int64(s.Timeout), 10),

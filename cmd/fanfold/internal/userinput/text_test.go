@@ -21,14 +21,12 @@ func TestJSON_WhatEditorsSaveIsTheCleanFile(t *testing.T) {
 	const clean = "{\n \"to\": \"Zürich 🚀\"}"
 	windows := strings.ReplaceAll(clean, "\n", "\r\n") + "\r\n"
 	for name, file := range map[string]string{
-		"clean":                          clean,
-		"CRLF":                           windows,
-		"a byte order mark":              "\ufeff" + windows,
-		"two of them":                    "\ufeff\ufeff" + clean,
-		"UTF-16, little end first":       utf16Of(binary.LittleEndian, "\ufeff"+windows),
-		"UTF-16, big end first":          utf16Of(binary.BigEndian, "\ufeff"+clean),
-		"UTF-16 without a mark":          utf16Of(binary.LittleEndian, clean),
-		"UTF-16 without a mark, big end": utf16Of(binary.BigEndian, clean),
+		"clean":                    clean,
+		"CRLF":                     windows,
+		"a byte order mark":        "\ufeff" + windows,
+		"two of them":              "\ufeff\ufeff" + clean,
+		"UTF-16, little end first": utf16Of(binary.LittleEndian, "\ufeff"+windows),
+		"UTF-16, big end first":    utf16Of(binary.BigEndian, "\ufeff"+clean),
 	} {
 		if got, err := JSON([]byte(file)); err != nil || string(got) != clean {
 			t.Errorf("%s: %q, %v", name, got, err)
@@ -61,8 +59,10 @@ func TestJSON_MistakesHavePlaceAndCause(t *testing.T) {
 		"\"5 \x80\"":                 "not UTF-8 at byte 3; it looks like Windows-1252",
 		"\"Z\xc3":                    "not UTF-8 at byte 2",
 		"\xff\xfe\x00\x00a\x00\x00":  "UTF-32",
-		"\xff\xfe[\x00]":             "ends in the middle of a character",
-		"\xff\xfe\x00\xd8a\x00":      "unpaired surrogate at byte 2",
+		"\xff\xfe[\x00]":             "incomplete character",
+		"[\x00]\x00":                 "UTF-16 without a byte order mark",
+		"\x00[\x00]":                 "UTF-16 without a byte order mark",
+		"\xff\xfe\x00\xd8a\x00":      "incomplete character",
 		"\x1f\x8b\x08":               "decompress it first",
 		`{"a":"C:\Temp"}`:            "line 1, column 9: unescaped backslash inside a string",
 		`{"a":"C:\users"}`:           "line 1, column 9: unescaped backslash inside a string",
