@@ -20,7 +20,7 @@ func TestJobShow_ListsTheNoticesOfTheOutput(t *testing.T) {
 	defer p.work(client, written)()
 	p.must(os.WriteFile(p.path("in"), []byte("a\n"), 0o644))
 	p.must(os.Mkdir(p.path("out"), 0o755))
-	p.must(os.WriteFile(p.path("out/old.jsonl"), []byte("{}\n"), 0o644))
+	p.must(os.WriteFile(p.path("out/part-00007.jsonl.bak"), []byte("{}\n"), 0o644))
 	job, err := written.Submit(p.ctx, client, data.Lines(p.path("in")).To(p.path("out")))
 	p.must(err)
 	_, err = job.Await(p.ctx)
@@ -29,7 +29,7 @@ func TestJobShow_ListsTheNoticesOfTheOutput(t *testing.T) {
 	var shown lockedBuffer
 	args := p.arguments("job show --address $NODE --namespace $SPACE " + job.ID())
 	code := run(p.ctx, args, strings.NewReader(""), &shown, &shown)
-	const want = `notice +output: other data files stay .*old.jsonl`
+	const want = `notice +output: other data files stay .*jsonl.bak`
 	if code != 0 || !regexp.MustCompile(want).MatchString(shown.String()) {
 		t.Errorf("exit code %d, and no match for %s in:\n%s", code, want, shown.String())
 	}
