@@ -115,6 +115,7 @@ func (f *functionAttempt) SetReplaying(on bool) { f.replaying.Store(on) }
 func (f *functionAttempt) Describe(err error) *apiv1.Failure { return f.Worker().describe(err) }
 
 func (f *functionAttempt) Unseal(doc []byte) ([]byte, error) {
+	f.session.client.Retain(f.msg.Job, doc)
 	return f.session.client.Unseal(doc)
 }
 
@@ -197,6 +198,7 @@ func (f *functionAttempt) Store(doc []byte) (*apiv1.Value, error) {
 	if err := CheckSize(doc); err != nil {
 		return nil, fmt.Errorf("%w: %w", replay.ErrRejected, err)
 	}
+	f.session.client.Retain(f.msg.Job, doc)
 	return &apiv1.Value{Inline: doc}, nil // the write uploads it if necessary
 }
 
