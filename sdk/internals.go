@@ -38,9 +38,10 @@ type dataHooks interface {
 	SummarizeInputs(ctx context.Context, input any) string
 	// ExampleOf returns an example input for a type of package data, or "".
 	ExampleOf(t reflect.Type) string
-	// CheckResult logs the warnings about a job that a client has awaited. result points to its
-	// result, and hasData reports that its input or result can hold a source or a table.
-	CheckResult(ctx context.Context, c *Client, log *slog.Logger, job string, result any, hasData bool)
+	// CheckResult logs the warnings about a job that a client has awaited, and fails if its output
+	// is on another machine. result points to its result, and hasData reports that its input or
+	// result can hold a source or a table.
+	CheckResult(ctx context.Context, c *Client, log *slog.Logger, job string, result any, hasData bool) error
 }
 
 // dataPackage is nil unless the program imports package data.

@@ -44,8 +44,11 @@ func (c *Client) awaitInto(ctx context.Context, id string, out any, hasData bool
 	if err := decode(data, out); err != nil {
 		return fmt.Errorf("sdk: job %s: %w", id, decodeError("result", data, pointee(out), err))
 	}
-	if dataPackage != nil {
-		dataPackage.CheckResult(ctx, c, c.log, id, out, hasData || hasExternal(pointee(out)))
+	if dataPackage == nil {
+		return nil
+	}
+	if err := dataPackage.CheckResult(ctx, c, c.log, id, out, hasData || hasExternal(pointee(out))); err != nil {
+		return fmt.Errorf("sdk: job %s: %w", id, err)
 	}
 	return nil
 }

@@ -44,6 +44,7 @@
 //
 //   - Reading results: [Table.All], [Table.Top], [Reduction.Partial], [Stored.Print].
 //   - Writing files: [Table.Write], [Reduction.Written], [Reduction.ReplacedRows], [Layout].
+//   - Chaining jobs: [Reduction.Then].
 //
 // # Storage
 //

@@ -34,6 +34,7 @@ func (s Source[In]) Listed(ctx context.Context, hashLimit int64) (_ Source[In], 
 type listing struct {
 	Files   []listedFile `json:"files"`
 	Ignored int          `json:"ignored,omitempty"`
+	lists   partLists
 }
 
 // listedFile is one version of an input file.
@@ -110,7 +111,10 @@ func (in *Input) list(ctx context.Context) (l listing, err error) {
 		}
 		return l, nil
 	}
-	return in.listConsistently(ctx)
+	if l, err = in.listConsistently(ctx); err != nil {
+		return l, err
+	}
+	return l, l.checkComplete(ctx, in.Pattern)
 }
 
 // listConsistently lists the files so that all parts are of complete exports. A listing takes time,
@@ -160,7 +164,8 @@ func (f listedFile) isSame(later listedFile) bool {
 }
 
 func (in *Input) listOnce(ctx context.Context) (l listing, _ error) {
-	found, ignored, err := FindAndCount(ctx, in.Pattern)
+	l.lists = partLists{}
+	found, ignored, err := find(ctx, in.Pattern, l.lists)
 	l.Ignored = ignored
 	for i, stamp := range stampsOf(*in, found) {
 		l.Files = append(l.Files, listedFile{[]byte(found[i].Name), stamp})

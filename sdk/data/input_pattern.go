@@ -29,9 +29,14 @@ func Find(ctx context.Context, pattern string) ([]Entry, error) {
 // FindAndCount is like [Find], and also counts the system files of Windows that it leaves out, such
 // as desktop.ini and Thumbs.db. This is a low-level API for the command line.
 func FindAndCount(ctx context.Context, pattern string) (found []Entry, ignored int, err error) {
-	found, err = findAny(ctx, pattern)
+	return find(ctx, pattern, nil)
+}
+
+// find is FindAndCount. If lists is not nil, it gets the lists of parts that the pattern passes.
+func find(ctx context.Context, pattern string, lists partLists) (found []Entry, ignored int, err error) {
+	found, err = findAny(ctx, pattern, lists)
 	if err == nil && len(found) == 0 && !strings.HasSuffix(pattern, "/") {
-		found, err = findAny(ctx, pattern+"/") // it may match only directories
+		found, err = findAny(ctx, pattern+"/", lists) // it may match only directories
 	}
 	ignored = len(found)
 	found = withoutSystemFiles(pattern, found)
@@ -49,10 +54,10 @@ func withoutSystemFiles(pattern string, found []Entry) []Entry {
 	return slices.DeleteFunc(found, func(e Entry) bool { return glob.SystemFile(filepath.ToSlash(pattern), filepath.ToSlash(e.Name)) })
 }
 
-func findAny(ctx context.Context, pattern string) (found []Entry, err error) {
+func findAny(ctx context.Context, pattern string, lists partLists) (found []Entry, err error) {
 	pattern = withoutFileScheme(pattern)
 	if strings.Contains(pattern, "://") {
-		found, err = findInStore(ctx, pattern)
+		found, err = findInStore(ctx, pattern, lists)
 	} else {
 		found, err = findOnDisk(ctx, pattern)
 	}
@@ -125,14 +130,14 @@ func statFile(path string, named bool) (Entry, error) {
 	return Entry{}, nil
 }
 
-func findInStore(ctx context.Context, pattern string) ([]Entry, error) {
+func findInStore(ctx context.Context, pattern string, lists partLists) ([]Entry, error) {
 	address, name := store.SplitAddress(pattern)
 	blobs, err := Open(address)
 	if err != nil {
 		return nil, invalidStore(err)
 	}
 	found, err := glob.Bucket[Entry]{
-		List: func(prefix string) iter.Seq2[Entry, error] { return blobs.List(ctx, prefix) },
+		List: func(prefix string) iter.Seq2[Entry, error] { return lists.list(ctx, blobs, prefix) },
 		Stat: func(e Entry) (string, int64) { return e.Name, e.Size },
 	}.Find(name)
 	for i := range found {

@@ -3,9 +3,7 @@ package data
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
 	"reflect"
@@ -130,15 +128,9 @@ func machineOf(path string) (name string) {
 
 func (hooks) CheckResult(
 	ctx context.Context, client *sdk.Client, log *slog.Logger, job string, result any, hasData bool,
-) {
-	if files, ok := result.(*[]File); ok && len(*files) > 0 && (*files)[0].Machine != "" {
-		f := (*files)[0]
-		if _, err := os.Stat(f.name()); errors.Is(err, fs.ErrNotExist) {
-			log.Warn("the job's output is on a worker's disk, not on this machine", "job", job, "machine", f.Machine, "file", f.Path)
-		}
-	}
+) error {
 	if !hasData && !holdsFiles(reflect.TypeOf(result)) { // other jobs are not worth a request
-		return
+		return nil
 	}
 	log = log.With("job", job)
 	total := familyCounters(ctx, client, log, job, result)
@@ -148,6 +140,7 @@ func (hooks) CheckResult(
 		total.InputsDiffering = 0
 	}
 	fieldloss.Log(log, total.Notices())
+	return checkMachine(result)
 }
 
 // fileTypes caches holdsFiles, which every Await calls.

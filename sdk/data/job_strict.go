@@ -3,13 +3,11 @@ package data
 import (
 	"context"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
-	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 )
 
 // Strict returns a copy that fails if the job has a notice about values, or if one of the jobs has
@@ -108,64 +106,4 @@ func (p *program) rejectNotices(ctx context.Context, texts []string) error {
 	}
 	return sdk.Permanent(fmt.Errorf("the job is strict, and has a notice: %s. Fix the cause and start a new run, "+
 		"since a retry does not read the input again, or pass the label in brackets to Strict", quoted))
-}
-
-// checkedFor adds the steps that find the notices of a strict job's output. The export's own check
-// finds only errors, and the tasks that write to a bucket would find notices too late.
-//
-//go:noinline
-func (p *program) checkedFor(o *output, name string, table sdk.Ref[Stored]) sdk.Ref[Stored] {
-	if !p.strict || o.checkRows(fieldloss.Collect(context.Background())) == nil {
-		return table
-	}
-	divide := ownTask(name+".strict-parts", func(_ context.Context, t Stored) ([]Stored, error) {
-		parts := make([]Stored, len(t.Parts))
-		for i := range parts {
-			parts[i] = Stored{
-				Store: t.Store, Parts: t.Parts[i : i+1], KeyType: t.KeyType, ValueType: t.ValueType,
-				Ordered: true, // saves merging the buckets
-			}
-		}
-		return parts, nil
-	})
-	type checked struct {
-		mapreduce.Verdict
-		Table Stored `json:"table"`
-	}
-	type gateInput = sdk.Pair[Stored, []Counters]
-	gate := ownTask(name+mapreduce.GateSuffix, func(ctx context.Context, in gateInput) (checked, error) {
-		var total Counters
-		for _, c := range in.Second {
-			total.Add(c)
-		}
-		verdict, err := p.verdict(ctx, doubtsOf(total))
-		return checked{verdict, in.First}, err
-	})
-	parts := sdk.Then(table, divide, sdk.StepName("strict-parts"))
-	found := sdk.Each(parts, ownTask(name+".strict-rows", o.noticesOf), sdk.StepName("strict-rows"))
-	passed := sdk.Then(sdk.Zip(table, found), gate, sdk.StepName("strict"))
-	return sdk.Pick(passed, func(c *checked) *Stored { return &c.Table })
-}
-
-// noticesOf returns the notices that writing a table would cause.
-func (o *output) noticesOf(ctx context.Context, t Stored) (Counters, error) {
-	ctx = fieldloss.Collect(ctx)
-	check := o.checkRows(ctx)
-	row := reflect.New(o.row).Elem()
-	for c, err := range t.converted(ctx, o.keys, o.values) {
-		if ctx.Err() != nil {
-			return Counters{}, context.Cause(ctx)
-		}
-		if err == nil && !o.plain {
-			err = o.keys.Read(c.Key, row.Field(0).Addr().UnsafePointer())
-		}
-		if err == nil {
-			err = o.values.Read(c.Value, row.Field(1).Addr().UnsafePointer())
-		}
-		if err != nil {
-			return Counters{}, t.unreadable(err)
-		}
-		check(row)
-	}
-	return fieldloss.In(ctx).Counters(), nil
 }

@@ -10,94 +10,46 @@ import (
 	"iter"
 	"reflect"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
-	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
-	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
-
-// partFile is the result of a task that writes a file. For older releases it is a File.
-type partFile struct {
-	File
-	Receipt export.Receipt `json:"receipt,omitzero" fanfold:"shapeless"`
-	// Noticed is for mapreduce.ExportNotices.
-	Noticed map[string]int64 `json:"noticed,omitempty" fanfold:"shapeless"`
-	// Checked is set, instead of the rest, by a check.
-	Checked bool `json:"checked,omitempty" fanfold:"shapeless"`
-}
-
-func filesOf(parts []partFile) []File {
-	files := make([]File, len(parts))
-	for i, part := range parts {
-		files[i] = part.File
-	}
-	return files
-}
 
 // records yields the rows of a partition.
 func (o *output) records(ctx context.Context, p partition) iter.Seq2[*spill.Cursor, error] {
 	return p.table().converted(ctx, o.keys, o.values)
 }
 
-// writeError adds the final name of a file to an error.
-func writeError(folder, name string, err error) error {
-	return fmt.Errorf("write %s: %w", store.PathIn(folder, export.Published(name)), err)
+func noRecords(func(*spill.Cursor, error) bool) {}
+
+// contentOf returns the files of a partition.
+func (o *output) contentOf(p partition) export.Partition {
+	return func(ctx context.Context) (export.Content, error) {
+		if o.directories != nil && p.Name != export.SkippedName {
+			return o.divide(ctx, p)
+		}
+		write := func(_ int, to io.Writer) error { return o.writeFile(ctx, p, o.records(ctx, p), to) }
+		return export.Content{Names: []string{p.Name}, Write: write}, nil
+	}
 }
 
-// writeFile writes the file p.Name atomically. A part must be marked first.
-func (o *output) writeFile(ctx context.Context, d export.Destination, p partition,
-	records iter.Seq2[*spill.Cursor, error],
-) (_ partFile, err error) {
-	defer func() {
-		if err != nil {
-			err = writeError(p.Folder, p.Name, err)
-		}
-	}()
-	if export.HiddenExtension(p.Name) != "" && d.Turn == "" { // a turn protects staged files too
-		if err := d.Claim.Stage(ctx); err != nil {
-			return partFile{}, err
-		}
-	}
-	file, err := store.CreateDurable(ctx, d.Store, p.Name)
-	if err != nil {
-		return partFile{}, err
-	}
-	defer file.Abort()
-	counted := &countedWriter{ctx: ctx, to: file}
-	tagger, isTagged := file.(store.Tagger)
-	sum := xxhash.New()
-	if isTagged {
-		counted.to = io.MultiWriter(file, sum)
-	}
-	switch {
-	case p.Skipped.Skipped > 0:
-		err = copySkipped(ctx, p, counted)
-	case o.copiesLines(p):
-		err = o.writeLines(ctx, p, counted)
-	default:
-		err = o.encode(p, records, counted, o.checkRows(ctx))
-	}
-	if err != nil {
-		return partFile{}, err
-	}
-	written := partFile{File: newFile(store.PathIn(p.Folder, p.Name), counted.size)}
-	written.Skipped = p.Skipped.Skipped
-	err = d.Commit(ctx, p.Name, file)
-	if isTagged {
-		written.Receipt = export.Receipt{ETag: tagger.ETag(), Sum: sum.Sum64()}
-	}
-	return written, err
-}
-
-// encode writes records in the output's layout. notices may be nil.
-func (o *output) encode(p partition, records iter.Seq2[*spill.Cursor, error], to *countedWriter,
-	notices fieldloss.Check,
+// writeFile writes the content of one file.
+func (o *output) writeFile(ctx context.Context, p partition, records iter.Seq2[*spill.Cursor, error],
+	to io.Writer,
 ) error {
+	switch {
+	case p.Name == export.SkippedName:
+		return copySkipped(ctx, p, to)
+	case o.copiesLines(p):
+		return o.writeLines(ctx, p, to)
+	}
+	return o.encode(p, records, to)
+}
+
+// encode writes records in the output's layout.
+func (o *output) encode(p partition, records iter.Seq2[*spill.Cursor, error], to io.Writer) error {
 	file, err := o.newRowEncoder(to)
 	if err != nil {
 		return err
@@ -125,9 +77,6 @@ func (o *output) encode(p partition, records iter.Seq2[*spill.Cursor, error], to
 		if err := file.add(row, storedKey); err != nil {
 			return err
 		}
-		if notices != nil {
-			notices(row)
-		}
 	}
 	return file.close()
 }
@@ -137,13 +86,12 @@ type rowEncoder struct {
 	output   *output
 	rows     format.Writer
 	buffered *bufio.Writer
-	counted  *countedWriter
 	rest     reflect.Value // the row without its directory columns, if it has any
 	n        int
 }
 
-func (o *output) newRowEncoder(to *countedWriter) (_ *rowEncoder, err error) {
-	e := &rowEncoder{output: o, buffered: bufio.NewWriterSize(to, 256<<10), counted: to}
+func (o *output) newRowEncoder(to io.Writer) (_ *rowEncoder, err error) {
+	e := &rowEncoder{output: o, buffered: bufio.NewWriterSize(to, 256<<10)}
 	inFile := o.row
 	if o.directories != nil {
 		inFile = plainRow(o.directories.Rest)
@@ -162,8 +110,8 @@ func (e *rowEncoder) add(row reflect.Value, storedKey []byte) error {
 		inFile = e.rest
 	}
 	err := e.rows.Write(inFile)
-	if e.counted.err != nil || err == nil {
-		return e.counted.err
+	if err == nil {
+		return nil
 	}
 	if !codec.IsNoKey(row.Field(0).Type()) {
 		return sdk.Permanent(fmt.Errorf("the row of %s: %w", describeKey(row.Field(0).Interface()), err))
@@ -205,21 +153,4 @@ func copySkipped(ctx context.Context, p partition, to io.Writer) error {
 		_, err = copyFrom(ctx, to, store, p.Skipped.File)
 	}
 	return err
-}
-
-// countedWriter counts the bytes written and fails once ctx is done. It records the error, so that
-// a failure of the store can be told from a row that cannot be encoded.
-type countedWriter struct {
-	ctx  context.Context
-	to   io.Writer
-	size int64
-	err  error
-}
-
-func (w *countedWriter) Write(b []byte) (n int, _ error) {
-	if w.err = context.Cause(w.ctx); w.err == nil {
-		n, w.err = w.to.Write(b)
-	}
-	w.size += int64(n)
-	return n, w.err
 }

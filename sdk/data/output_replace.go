@@ -2,12 +2,10 @@ package data
 
 import (
 	"cmp"
-	"context"
+	"errors"
 	"fmt"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/data/internal/export"
-	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // Replacement is a [Route] that states which directory of its destination a job replaces.
@@ -18,13 +16,22 @@ type Replacement[In any] struct {
 	Values []string `json:"values"`
 	// EmptyAllowed is set by [Replacement.AllowEmpty].
 	EmptyAllowed bool `json:"empty_allowed"`
+	// All is set by [Route.ReplacingAll].
+	All bool `json:"all,omitempty" fanfold:"shapeless"`
 }
 
 // Replacing returns the input for a workflow from [Reduction.ReplacedRows]. value is that of the
 // first directory column, as text without escapes: "2024-03-01" for a time, "7" for a number. inner
 // has values of the next columns, to replace only a subdirectory. The job fails if one is empty.
 func (r Route[In]) Replacing(value string, inner ...string) Replacement[In] {
-	return Replacement[In]{From: r.From, To: r.To, Values: append([]string{value}, inner...)}
+	values := append([]string{value}, inner...)
+	return Replacement[In]{From: r.From, To: r.To, Values: values, EmptyAllowed: r.EmptyAllowed}
+}
+
+// ReplacingAll is like [Route.Replacing], but the job replaces all directories of the destination. It
+// also deletes the rows of those for which it has none.
+func (r Route[In]) ReplacingAll() Replacement[In] {
+	return Replacement[In]{From: r.From, To: r.To, All: true, EmptyAllowed: r.EmptyAllowed}
 }
 
 // AllowEmpty returns a copy with which a job without rows deletes the directory's old rows.
@@ -35,8 +42,8 @@ func (r Replacement[In]) AllowEmpty() Replacement[In] {
 
 // ReplacedRows declares a workflow that runs the MapReduce, and writes its values into Hive-style
 // directories by some columns, as in day=2024-03-01/region=north/part-00000.csv. Each job states
-// with [Route.Replacing] which directory it replaces. All parts of this layout below that directory
-// are replaced or deleted, and no others.
+// with [Route.Replacing] or [Route.ReplacingAll] which directory it replaces. All parts below that
+// directory are replaced or deleted, and no others.
 //
 // The job fails before it changes the output if a row belongs elsewhere, or if it would replace rows
 // with none. Jobs whose directories overlap take turns.
@@ -44,74 +51,40 @@ func (r Replacement[In]) AllowEmpty() Replacement[In] {
 // The workflow's name includes the arguments, as in sales.replace.rows.csv.by-day. ReplacedRows
 // panics on invalid arguments, like sdk.NewWorkflow.
 func (r *Reduction[In, K, V, Out]) ReplacedRows(layout Layout, by ...string) *sdk.Workflow[Replacement[In], []File] {
-	if len(by) == 0 {
-		panic("data: " + r.Name() + ": ReplacedRows needs a directory column")
-	}
-	o := newOutput[K, Out](layout)
-	o.stated = true
-	o.copySlow = hasCopySlow(r.Graph())
-	if err := cmp.Or(o.layout.Check(), o.dropKeys(by)); err != nil {
-		panic("data: " + r.Name() + ": " + err.Error())
-	}
-	// Its tasks have names of their own, because a worker of release 0.6 would ignore the statement.
-	name := r.Name() + ".replace" + rowsSuffix(layout, by)
-	return sdk.NewWorkflow(name, func(in sdk.Ref[Replacement[In]]) sdk.Ref[[]File] {
-		folder := sdk.Pick(in, func(r *Replacement[In]) *string { return &r.To })
-		values := sdk.Pick(in, func(r *Replacement[In]) *[]string { return &r.Values })
-		empty := sdk.Pick(in, func(r *Replacement[In]) *bool { return &r.EmptyAllowed })
-		table := sdk.Then(sdk.Pick(in, func(r *Replacement[In]) *Source[In] { return &r.From }), r.Workflow)
-		return o.addDirectorySteps(name, r.program.checkedFor(o, name, recast[Stored](table)), folder,
-			sdk.Into(values, func(in *exportInput) *[]string { return &in.Values }),
-			sdk.Into(empty, func(in *exportInput) *bool { return &in.EmptyAllowed }))
-	}, withRetry(r.options)...)
+	return replacing[In](r.steps(), newOutput[K, Out](layout), by)
 }
 
-// statedDirectory returns the directory that the export replaces, or "" if its rows decide that.
-func (o *output) statedDirectory(in exportInput) (string, error) {
-	if !o.stated {
+func replacing[In any](job jobSteps, o *output, by []string) *sdk.Workflow[Replacement[In], []File] {
+	name, opts := o.declareReplacing(job, by)
+	return sdk.NewWorkflow(name, func(in sdk.Ref[Replacement[In]]) sdk.Ref[[]File] {
+		return o.addRouted(name, job, recast[routeSpec](in))
+	}, opts...)
+}
+
+// declareReplacing gives o its directory columns, and returns the name and options of its workflow.
+//
+//go:noinline
+func (o *output) declareReplacing(job jobSteps, by []string) (string, []sdk.WorkflowOption) {
+	if len(by) == 0 {
+		job.must(errors.New("ReplacedRows needs a directory column"))
+	}
+	job.must(cmp.Or(o.layout.Check(), o.dropKeys(by)))
+	suffix := rowsSuffix(o.layout, by)
+	name := job.name + ".replace" + suffix
+	return name, job.exportOptions(append(o.formerTasks(name, false), o.formerTasks(job.name+suffix, true)...))
+}
+
+// statedDirectory returns the directory below which the export replaces all parts.
+func (o *output) statedDirectory(r exportRequest) (string, error) {
+	if o.directories == nil || (r.All && len(r.Values) == 0) {
 		return "", nil
 	}
-	dir, err := o.directories.StatedDirectory(in.Values)
+	dir, err := o.directories.StatedDirectory(r.Values)
+	if r.All {
+		err = errors.New("a job cannot state both values and all directories")
+	}
 	if err != nil {
 		return "", sdk.Permanent(fmt.Errorf("invalid arguments of Replacing: %w", err))
 	}
 	return dir, nil
-}
-
-// beginReplacing takes the turn at a stated directory, if the export may delete what is there.
-func (o *output) beginReplacing(ctx context.Context, d export.Destination, in exportInput, dir string) error {
-	scope := o.layout.Below(dir)
-	err := d.Claim.Take(ctx, scope, func() error {
-		old, err := d.Contents(ctx, scope)
-		if err != nil {
-			return err
-		}
-		empties := in.Table.Rows == 0 && len(old.Parts) > 0
-		if empties && !in.EmptyAllowed {
-			return sdk.Permanent(fmt.Errorf("the job has no rows, and would delete those in %s: "+
-				"check its input, or use AllowEmpty", store.PathIn(d.Folder, dir)))
-		}
-		if err := in.Table.checkOutput(ctx, d, o.layout.Beside(old.Parts...).Dirs...); err != nil {
-			return err
-		}
-		return o.admit(ctx, d, scope)
-	})
-	if err != nil {
-		return err
-	}
-	old, err := d.Contents(ctx, scope)
-	if err != nil {
-		return err
-	}
-	if in.Table.Rows == 0 { // the last step has no file that could carry a notice
-		d.NoticeForeign(ctx, old)
-		if err := d.NoticeLateRequests(ctx, scope); err != nil {
-			return err
-		}
-	}
-	if d.Stages() {
-		return nil
-	}
-	// No task that writes would mark a directory that only loses its rows.
-	return d.Mark(ctx, old.Parts...)
 }

@@ -13,38 +13,29 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
-// WriteRows replaces every directory for which the table has a row, so one late row of yesterday
-// deletes all of yesterday's other rows, and a directory without new rows keeps its old ones. To
-// update a data set, use [Reduction.ReplacedRows].
-//
-// It is like [Table.Write], but writes plain rows: the values, without their keys. by names columns
-// of the value that become Hive-style directories, outermost first, as in
-// day=2024-03-01/part-00000.csv. The files then lack those columns. Rows keep their order within a
-// directory.
-func (t Table[K, V]) WriteRows(ctx context.Context, folder string, layout Layout, by ...string) ([]File, error) {
+// WriteRows is like [Table.Write], but writes plain rows: the values, without their keys.
+func (t Table[K, V]) WriteRows(ctx context.Context, folder string, layout Layout, opts ...WriteOption) ([]File, error) {
 	o := newOutput[K, V](layout)
-	if err := o.dropKeys(by); err != nil {
+	if err := o.dropKeys(nil); err != nil {
 		return nil, sdk.Permanent(err)
 	}
-	return o.writeAll(ctx, t.Stored, folder)
+	return o.writeAll(ctx, t.Stored, folder, opts)
 }
 
-// WrittenRows replaces every directory for which the job has a row, so one late row of yesterday
-// deletes all of yesterday's other rows. With directory columns, prefer [Reduction.ReplacedRows].
-//
-// It is like [Reduction.Written], but exports like [Table.WriteRows]. The workflow's name
-// includes the arguments, as in sales.rows.csv or sales.rows.parquet.by-day.
-func (r *Reduction[In, K, V, Out]) WrittenRows(layout Layout, by ...string) *sdk.Workflow[Route[In], []File] {
-	o := newOutput[K, Out](layout)
-	if err := cmp.Or(export.Layout(layout).Check(), o.dropKeys(by)); err != nil {
-		panic("data: " + r.Name() + ": " + err.Error())
-	}
-	return r.exported(r.Name()+rowsSuffix(layout, by), o)
+// WrittenRows is like [Reduction.Written], but exports like [Table.WriteRows]. The workflow's name
+// includes the layout, as in sales.rows.csv. For directories by columns, see [Reduction.ReplacedRows].
+func (r *Reduction[In, K, V, Out]) WrittenRows(layout Layout) *sdk.Workflow[Route[In], []File] {
+	return routedRows[In](r.steps(), newOutput[K, Out](layout))
+}
+
+func routedRows[In any](job jobSteps, o *output) *sdk.Workflow[Route[In], []File] {
+	job.must(o.dropKeys(nil))
+	return routed[In](job, rowsSuffix(o.layout, nil), o)
 }
 
 var notInName = regexp.MustCompile(`[^\w]+`)
 
-func rowsSuffix(layout Layout, by []string) string {
+func rowsSuffix(layout export.Layout, by []string) string {
 	escape := func(s string) string { return fmt.Sprintf("-%x-", s) }
 	var suffix strings.Builder
 	suffix.WriteString(".rows." + string(layout))

@@ -2,8 +2,8 @@ package data
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
@@ -17,38 +17,30 @@ type streamingExport struct{}
 
 type exportHandle = private.Static[streamingExport]
 
-// RemoveSuccess implements exportjob.RemoveSuccess.
-func (streamingExport) RemoveSuccess(ctx context.Context, folder string) error {
-	owner, done := claim.OfProcess()
-	defer done()
-	o := &output{layout: export.AsLines, process: &owner}
-	d, err := o.open(ctx, folder, "", "")
-	if err != nil {
-		return err
+// Discard implements exportjob.Discard.
+func (streamingExport) Discard(ctx context.Context, folder, job string) {
+	o := &output{layout: export.AsLines}
+	if d, err := o.open(ctx, claim.Owner{ID: claim.OfJob(job, claim.LastStep).ID}, folder, "", ""); err == nil {
+		d.Discard(ctx, o.layout.Below(""))
 	}
-	return d.RemoveSuccess(ctx, o.layout.Beside(""))
 }
 
-// AddSteps adds the steps that export the table of a Streaming job.
-func (streamingExport) AddSteps(
-	name, layout string, copySlow bool,
-	table sdk.Ref[Stored], folder, probe sdk.Ref[string], earlier sdk.Ref[[]string],
-) sdk.Ref[[]File] {
-	o := newOutput[struct{}, string](Layout(layout))
-	o.copySlow = copySlow
-	return o.addSteps(name, table, folder,
-		sdk.Into(probe, func(in *exportInput) *string { return &in.Probe }),
-		sdk.Into(earlier, func(in *exportInput) *[]string { return &in.Earlier }))
+// Workflow declares the export of a Streaming job's table. In must have the JSON of an exportRequest.
+func (streamingExport) Workflow[In any](name string, layout Layout, opts []sdk.WorkflowOption,
+) *sdk.Workflow[In, []File] {
+	o := newOutput[struct{}, string](layout)
+	build := func(in sdk.Ref[In]) sdk.Ref[[]File] { return o.addSteps(name, recast[exportRequest](in)) }
+	return sdk.NewWorkflow(name, build, append(slices.Clip(opts), withFormerTasks(o.formerTasks(name, false)...))...)
 }
 
 // supersede deletes the probes of earlier exports, once this one has the turn. Those that have not
 // had theirs would replace its rows with older ones, and their submitters may be long gone.
-func supersede(ctx context.Context, d export.Destination, in exportInput) error {
+func supersede(ctx context.Context, d export.Destination, r exportRequest) error {
 	// A later export may have done the same while this one was taking the turn.
-	if err := checkProbe(ctx, d, in.Probe); err != nil {
-		return errors.Join(err, d.Claim.Release(ctx))
+	if err := checkProbe(ctx, d, r.Probe); err != nil {
+		return err
 	}
-	return store.Concurrently(len(in.Earlier), func(i int) error { return d.Store.Remove(ctx, in.Earlier[i]) })
+	return store.Concurrently(len(r.Earlier), func(i int) error { return d.Store.Remove(ctx, r.Earlier[i]) })
 }
 
 // checkProbe fails unless the destination has the file that the submitter has put there, if any.

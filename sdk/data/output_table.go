@@ -113,9 +113,11 @@ func From[K comparable, V any](table sdk.Ref[Table[K, V]]) sdk.Ref[Source[Row[K,
 const tablePlaceholder = "needs-release-0.5://"
 
 //go:noinline
-func sourceOf(table sdk.Ref[*Stored]) sdk.Ref[sourceSpec] {
-	return sdk.Join(sdk.Into(table, func(s *sourceSpec) **Stored { return &s.Table }),
-		sdk.Into(sdk.Const(table, []Input{{Format: "table", Pattern: tablePlaceholder}}), func(s *sourceSpec) *[]Input { return &s.Inputs }))
+func sourceOf(table sdk.Ref[*Stored], more ...sdk.Field[sourceSpec]) sdk.Ref[sourceSpec] {
+	inputs := sdk.Const(table, []Input{{Format: "table", Pattern: tablePlaceholder}})
+	return sdk.Join(append(more,
+		sdk.Into(table, func(s *sourceSpec) **Stored { return &s.Table }),
+		sdk.Into(inputs, func(s *sourceSpec) *[]Input { return &s.Inputs }))...)
 }
 
 // Remove deletes the table's files now, even if a job still needs them. Otherwise they are deleted

@@ -105,7 +105,7 @@ const readersVersion = "readers 3"
 func unchanged(ctx context.Context, pieces []piece) bool {
 	for _, p := range pieces {
 		if p.Format == "files" {
-			now, err := findAny(ctx, p.Path)
+			now, err := findAny(ctx, p.Path, nil)
 			if err != nil || p.Stamp == nil || len(now) != 1 || !p.Stamp.same(now[0].Size, now[0].Changed) || p.Stamp.ETag != now[0].ETag {
 				return false
 			}

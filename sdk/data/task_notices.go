@@ -6,16 +6,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"slices"
-	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
-	"github.com/fanfold/fanfold/sdk/data/internal/export"
 	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
-	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
@@ -55,49 +51,6 @@ func (p *program) noticeOrder(notices *fieldloss.Set, w workspace) {
 // lacksOrder reports whether a submitter has declared an order of values that the program has not.
 func (p *program) lacksOrder(submitted string) bool {
 	return submitted != "" && (p.order == nil || p.order.TypeName() != submitted)
-}
-
-// checkRows returns the check of what the output's rows lose, or nil.
-func (o *output) checkRows(ctx context.Context) fieldloss.Check {
-	notices := fieldloss.In(ctx).At(string(o.layout) + " output")
-	medium := fieldloss.Parquet
-	switch {
-	case o.layout == export.AsJSONLines && o.directories == nil:
-		return notices.Values(o.row, fieldloss.JSON)
-	case o.layout == export.AsJSONLines:
-		medium = fieldloss.JSON
-	case o.layout == export.AsLines:
-		medium = fieldloss.Lines
-	case o.layout.HasCells():
-		medium = fieldloss.CSV
-	}
-	columns := export.RowColumns(o.row)
-	check := notices.Columns(o.row, columns, medium)
-	if medium != fieldloss.CSV {
-		return check
-	}
-	return notices.WithBlankRows(check, slices.DeleteFunc(columns, func(c format.Field) bool {
-		isColumn := func(name string) bool { return strings.EqualFold(name, c.Name) }
-		return o.directories != nil && slices.ContainsFunc(o.directories.Names, isColumn)
-	}))
-}
-
-func (o *output) writeNoticing(ctx context.Context, p partition) (partFile, error) {
-	ctx = fieldloss.Keep(ctx)
-	p.CopySlow = p.CopySlow || o.copySlow // the graphs and workers of release 0.7 do not set it
-	file, err := o.write(ctx, p)
-	file.Noticed = fieldloss.In(ctx).Counters().Noticed
-	return file, err
-}
-
-func (o *output) writeDirectoriesNoticing(ctx context.Context, p dividedPartition) ([]export.WrittenFile, error) {
-	ctx = fieldloss.Keep(ctx)
-	p.CopySlow = p.CopySlow || o.copySlow // as in writeNoticing
-	files, err := o.writeDirectories(ctx, p)
-	if len(files) > 0 {
-		files[0].Noticed = fieldloss.In(ctx).Counters().Noticed
-	}
-	return files, err
 }
 
 // withoutNotices removes the notices of the tables in a value from its JSON. A worker of release 0.5

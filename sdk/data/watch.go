@@ -117,7 +117,7 @@ func (w *watcher) scan(ctx context.Context, in Source[File]) (Watched, error) {
 		if input.Format != "files" {
 			return Watched{}, sdk.Permanent(fmt.Errorf("a %s cannot be watched: use data.Files", input.Format))
 		}
-		found, err := findAny(ctx, input.Pattern)
+		found, err := findAny(ctx, input.Pattern, nil)
 		found = withoutSystemFiles(input.Pattern, found)
 		if err != nil {
 			return Watched{}, fmt.Errorf("list %s: %w", input.Pattern, err)

@@ -26,6 +26,8 @@ type Request struct {
 	Probe string `json:"probe"`
 	// Earlier has the probes that were in Folder before. The export deletes them at its turn.
 	Earlier []string `json:"earlier"`
+	// AllowEmpty lets a table without rows replace an output that has some.
+	AllowEmpty bool `json:"empty_allowed,omitempty" fanfold:"shapeless"`
 }
 
 // ProbePrefix begins the name of every probe.
@@ -42,30 +44,16 @@ func ProbeName(job string) string {
 	return fmt.Sprintf("%s%012d.heartbeat", ProbePrefix, xxhash.Sum64String(job)%1e12)
 }
 
-// ClaimName returns the name of an export job's claim, which remains unless the job succeeds.
-func ClaimName(job string) string {
-	return fmt.Sprintf("%s%012d", ProbePrefix, xxhash.Sum64String(job+"end")%1e12)
-}
+// Discard removes the claim and the staged files of an export job whose attempts have stopped. What it
+// cannot remove, the next export does.
+func Discard(ctx context.Context, folder, job string) { export.Discard(ctx, folder, job) }
 
-// RemoveSuccess removes _SUCCESS from a destination as an export does, with a warning if the request
-// may arrive late.
-func RemoveSuccess(ctx context.Context, folder string) error {
-	return export.RemoveSuccess(ctx, folder)
-}
-
-// Workflow declares an export in one layout. Its tasks are named name.begin, name.write and
-// name.end.
+// Workflow declares an export in one layout.
 func Workflow(
 	name string, layout data.Layout, copySlow bool, opts ...sdk.WorkflowOption,
 ) *sdk.Workflow[Request, []data.File] {
 	if copySlow {
 		opts = append([]sdk.WorkflowOption{sdk.CopySlow()}, opts...)
 	}
-	return sdk.NewWorkflow(name, func(in sdk.Ref[Request]) sdk.Ref[[]data.File] {
-		table := sdk.Pick(in, func(r *Request) *data.Stored { return &r.Table })
-		folder := sdk.Pick(in, func(r *Request) *string { return &r.Folder })
-		probe := sdk.Pick(in, func(r *Request) *string { return &r.Probe })
-		earlier := sdk.Pick(in, func(r *Request) *[]string { return &r.Earlier })
-		return export.AddSteps(name, string(layout), copySlow, table, folder, probe, earlier)
-	}, opts...)
+	return export.Workflow[Request](name, layout, opts)
 }

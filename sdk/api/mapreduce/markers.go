@@ -20,6 +20,14 @@ const (
 	UnverifiedCopy = "a copy with another modification time"
 	// TakenOver marks an export that has lost its turn to another one.
 	TakenOver = "a later export has taken over this job's directories"
+	// NoRows marks an export that would replace rows with none.
+	NoRows = "the export has no rows"
+)
+
+// The names of these tasks of an export are that of its workflow with a suffix.
+const (
+	StageSuffix   = ".export-stage"
+	PublishSuffix = ".export-publish"
 )
 
 // StoreWait is the message that is logged while requests wait for a bucket.

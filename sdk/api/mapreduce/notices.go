@@ -108,8 +108,11 @@ func ExportNotices(job *apiv1.JobStatus, results Results) (total Counters, _ err
 	return total, nil
 }
 
-// isExport reports whether a step runs one of the three tasks of an export.
+// isExport reports whether a step publishes an export, or runs one of the three tasks of release 0.9.
 func isExport(job *apiv1.JobStatus, step *apiv1.StepStatus) bool {
+	if strings.HasSuffix(step.GetTask(), PublishSuffix) {
+		return true
+	}
 	name := step.GetTask()[:strings.LastIndexByte(step.GetTask(), '.')+1]
 	tasks := []string{name + "begin", name + "write", name + "end"}
 	if name == "" || !slices.Contains(tasks, step.GetTask()) {

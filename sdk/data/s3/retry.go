@@ -34,14 +34,11 @@ type requestError struct {
 	status    int // 0 without an error response
 	code      string
 	region    string // of the bucket, if the response names it
-	requestID string // which S3 adds to its responses, and a gateway does not
 	denied    bool
 	temporary bool
 	// needsAction is set if somebody has to fix the cause: this machine's credentials or clock, or a
 	// full store. The request then does not wait for minutes.
 	needsAction bool
-	// unanswered is set if the request was sent, and the store may yet carry it out.
-	unanswered bool
 }
 
 func (e *requestError) Error() string { return e.err.Error() }
@@ -63,7 +60,8 @@ func (e *requestError) Archived() bool { return e.code == "InvalidObjectState" }
 func (e *requestError) Is(target error) bool {
 	switch target {
 	case fs.ErrNotExist:
-		return e.status == http.StatusNotFound && (e.code == "NoSuchKey" || e.code == "NotFound")
+		isMissing := e.code == "NoSuchKey" || e.code == "NotFound" || e.code == "NoSuchUpload"
+		return e.status == http.StatusNotFound && isMissing
 	case fs.ErrPermission:
 		return e.denied
 	case data.ErrChanged:
@@ -82,7 +80,6 @@ func classify(err error) *requestError {
 		return e
 	}
 	e.status, e.region = response.HTTPStatusCode(), response.Response.Header.Get("X-Amz-Bucket-Region")
-	e.requestID = response.Response.Header.Get("X-Amz-Request-Id")
 	text := http.StatusText(e.status)
 	if api, ok := errors.AsType[smithy.APIError](err); ok {
 		e.code = api.ErrorCode()
@@ -173,7 +170,6 @@ func (s *store) send(
 		return nil
 	}
 	failed := classify(err)
-	failed.unanswered = isUnanswered(failed)
 	if failed.throttled() {
 		pause = s.pause
 	}
@@ -195,20 +191,6 @@ func (s *store) region(c *client) string {
 	return c.region
 }
 
-// isUnanswered reports whether a request may have left this machine without an answer from the
-// store. The error of a gateway is no such answer, because the gateway may have passed the request
-// on.
-func isUnanswered(failed *requestError) bool {
-	if network, ok := errors.AsType[*net.OpError](failed.err); ok && network.Op == "dial" {
-		return false
-	}
-	if failed.status < http.StatusInternalServerError {
-		return failed.status == 0
-	}
-	// Not every compatible server sends an ID.
-	return failed.requestID == "" && !strings.HasPrefix(failed.code, "SlowDown") && failed.code != "InternalError"
-}
-
 // do makes a request until it succeeds or gives up; see retries. The SDK's own retries would not
 // cover a truncated response, the wrong region or rotated keys.
 func (s *store) do(ctx context.Context, verb, key string, request func(*s3.Client, option) error) error {
@@ -221,9 +203,6 @@ func (s *store) do(ctx context.Context, verb, key string, request func(*s3.Clien
 		c := s.session.client.Load()
 		region := s.region(c)
 		failed := s.send(ctx, c, region, isStale, request)
-		if isChange && failed != nil && failed.unanswered {
-			blobs.ReportUnanswered(ctx)
-		}
 		switch {
 		case failed == nil:
 			return nil

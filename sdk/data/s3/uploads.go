@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
-	"strings"
+	"net/http"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -13,54 +14,65 @@ import (
 	blobs "github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
-// maxUploadPages limits a listing of uploads. A page has up to 1,000.
-const maxUploadPages = 100
+// An export stages its parts as multipart uploads, which its last task completes.
 
-var _ blobs.Withdrawer = (*store)(nil)
+var _ blobs.Stager = (*store)(nil)
 
-// Uploads returns the incomplete multipart uploads below the store's prefix.
-func (s *store) Uploads(ctx context.Context) ([]blobs.Upload, error) {
-	uploads, err := s.listUploads(ctx, s.prefix)
-	if err != nil || len(uploads) > 0 || s.prefix == "" {
-		return uploads, err
-	}
-	// MinIO takes a prefix for a whole key, but lists all uploads if there is no prefix.
-	uploads, err = s.listUploads(ctx, "")
-	if errors.Is(err, fs.ErrPermission) { // a policy may allow only the prefix
-		return nil, nil
-	}
-	return uploads, err
+// writerOf returns the writer that continues an upload.
+func (s *store) writerOf(ctx context.Context, upload blobs.Upload) *writer {
+	return &writer{ctx: ctx, store: s, key: s.prefix + upload.Name, upload: &upload.ID, parts: upload.Chunks}
 }
 
-// listUploads asks for the uploads with a prefix, and returns those of them that are in the store.
-func (s *store) listUploads(ctx context.Context, prefix string) (uploads []blobs.Upload, _ error) {
-	// The keys are not requested URL-encoded, because SeaweedFS claims to encode them and does not.
-	in := &s3.ListMultipartUploadsInput{Bucket: &s.bucket, Prefix: &prefix}
-	for range maxUploadPages {
-		var page *s3.ListMultipartUploadsOutput
-		err := s.do(ctx, "list the uploads in", prefix, func(c *s3.Client, options option) (err error) {
-			page, err = c.ListMultipartUploads(ctx, in, options)
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-		for _, upload := range page.Uploads {
-			if name, ok := strings.CutPrefix(aws.ToString(upload.Key), s.prefix); ok {
-				uploads = append(uploads, blobs.Upload{Name: name, ID: aws.ToString(upload.UploadId)})
-			}
-		}
-		if !aws.ToBool(page.IsTruncated) {
-			return uploads, nil
-		}
-		in.KeyMarker = page.NextKeyMarker
-		in.UploadIdMarker = page.NextUploadIdMarker
-	}
-	return nil, fmt.Errorf("s3://%s/%s has more than %d pages of incomplete uploads", s.bucket, prefix, maxUploadPages)
+func hasStatus(err error, status int) bool {
+	failed, ok := errors.AsType[*requestError](err)
+	return ok && failed.status == status
 }
 
-// Withdraw aborts a multipart upload.
-func (s *store) Withdraw(ctx context.Context, upload blobs.Upload) error {
+// BeginUpload starts a multipart upload.
+func (s *store) BeginUpload(ctx context.Context, name string) (blobs.Upload, error) {
+	w := &writer{ctx: ctx, store: s, key: s.prefix + name}
+	err := w.do(w.begin)
+	if hasStatus(err, http.StatusNotImplemented) || hasStatus(err, http.StatusMethodNotAllowed) {
+		err = fmt.Errorf("%w: %w", errors.ErrUnsupported, err)
+	}
+	return blobs.Upload{Name: name, ID: aws.ToString(w.upload)}, err
+}
+
+// SendUpload sends all parts of a multipart upload.
+func (s *store) SendUpload(ctx context.Context, upload *blobs.Upload, write func(io.Writer) error) error {
+	w := s.writerOf(ctx, *upload)
+	if err := write(w); err != nil {
+		return err
+	}
+	isEmpty := len(w.buf) == 0 && len(w.parts) == 0
+	if len(w.buf) > 0 || isEmpty { // an upload needs a part
+		w.err = w.sendPart()
+	}
+	if isEmpty && hasStatus(w.err, http.StatusBadRequest) { // some servers accept no empty part
+		return fmt.Errorf("%w: %w", errors.ErrUnsupported, w.err)
+	}
+	upload.Chunks = w.parts
+	return w.err
+}
+
+// CheckUpload asks for the first part of a multipart upload.
+func (s *store) CheckUpload(ctx context.Context, upload blobs.Upload) error {
+	key := s.prefix + upload.Name
+	in := &s3.ListPartsInput{Bucket: &s.bucket, Key: &key, UploadId: &upload.ID, MaxParts: aws.Int32(1)}
+	return s.do(ctx, "list the parts of", key, func(c *s3.Client, options option) error {
+		_, err := c.ListParts(ctx, in, options)
+		return err
+	})
+}
+
+// CompleteUpload completes a multipart upload.
+func (s *store) CompleteUpload(ctx context.Context, upload blobs.Upload) error {
+	w := s.writerOf(ctx, upload)
+	return w.do(w.complete)
+}
+
+// AbortUpload aborts a multipart upload.
+func (s *store) AbortUpload(ctx context.Context, upload blobs.Upload) error {
 	return s.abort(ctx, s.prefix+upload.Name, upload.ID)
 }
 
@@ -70,7 +82,7 @@ func (s *store) abort(ctx context.Context, key, id string) error {
 		_, err := c.AbortMultipartUpload(ctx, in, options)
 		return err
 	})
-	if failed, ok := errors.AsType[*requestError](err); ok && failed.code == "NoSuchUpload" {
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return err

@@ -83,7 +83,7 @@ func (r *retries) pause(ctx context.Context, failed *requestError) bool {
 		doublings -= quickRetries
 	}
 	pause := doubled(s.pause, doublings, maxPauseFactor*s.pause)
-	// The cleanup of a released task must not lag behind the export that it would make look unsafe.
+	// The cleanup of a released task has only a few minutes to abort its uploads.
 	// The end of the outage wakes it, but only if another request of this process finds that out.
 	if blobs.IsCleanup(ctx) && failed.unreachable() {
 		pause = min(pause, cleanupPauseFactor*s.pause)

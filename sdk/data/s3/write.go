@@ -70,8 +70,7 @@ type writer struct {
 	buf    []byte
 	upload *string // nil while everything is in buf
 	token  string
-	parts  []types.CompletedPart
-	etag   string // of the committed object
+	parts  []string // their ETags
 	// err is the error of a failed part. It prevents Commit.
 	err  error
 	done bool
@@ -98,11 +97,6 @@ func (w *writer) do(request func(*s3.Client, option) error) error {
 	return w.store.do(w.ctx, "write", w.key, request)
 }
 
-// prepare is do for a request that publishes nothing, and so does no harm if it arrives late.
-func (w *writer) prepare(request func(*s3.Client, option) error) error {
-	return w.store.do(blobs.OnUnanswered(w.ctx, func() {}), "write", w.key, request)
-}
-
 func (w *writer) begin(c *s3.Client, options option) error {
 	w.token = rand.Text()
 	out, err := c.CreateMultipartUpload(w.ctx, &s3.CreateMultipartUploadInput{
@@ -119,12 +113,12 @@ func (w *writer) begin(c *s3.Client, options option) error {
 
 func (w *writer) sendPart() error {
 	if w.upload == nil {
-		if err := w.prepare(w.begin); err != nil {
+		if err := w.do(w.begin); err != nil {
 			return err
 		}
 	}
 	number, sum := aws.Int32(int32(len(w.parts)+1)), w.checksum()
-	return w.prepare(func(c *s3.Client, options option) error {
+	return w.do(func(c *s3.Client, options option) error {
 		out, err := c.UploadPart(w.ctx, &s3.UploadPartInput{
 			Bucket: &w.store.bucket, Key: &w.key, UploadId: w.upload, PartNumber: number,
 			Body: bytes.NewReader(w.buf), ContentMD5: sum,
@@ -134,24 +128,10 @@ func (w *writer) sendPart() error {
 		} else if bareETag(out.ETag) == "" {
 			return errNoETag
 		}
-		w.parts, w.buf = append(w.parts, types.CompletedPart{PartNumber: number, ETag: out.ETag}), w.buf[:0]
+		w.parts = append(w.parts, *out.ETag)
+		w.buf = w.buf[:0]
 		return nil
 	})
-}
-
-// Upload sends the rest of the content as the last part, so that Commit is one small request.
-func (w *writer) Upload() error {
-	if w.err != nil || (len(w.buf) == 0 && w.upload != nil) {
-		return w.err
-	}
-	w.err = w.sendPart()
-	// The server may allow no multipart uploads or no empty part, and Commit can do without them.
-	failed, ok := errors.AsType[*requestError](w.err)
-	if ok && !failed.temporary && (w.upload == nil || len(w.buf) == 0) {
-		w.Abort()
-		*w = writer{ctx: w.ctx, store: w.store, key: w.key, buf: w.buf}
-	}
-	return w.err
 }
 
 // Commit ignores its argument: an object that S3 has acknowledged is durable.
@@ -175,9 +155,6 @@ func (w *writer) Commit(bool) error {
 	return err
 }
 
-// ETag implements the interface Tagger of the package store.
-func (w *writer) ETag() string { return w.etag }
-
 func (w *writer) put(c *s3.Client, options option) error {
 	out, err := c.PutObject(w.ctx, &s3.PutObjectInput{
 		Bucket: &w.store.bucket, Key: &w.key, Body: bytes.NewReader(w.buf), ContentMD5: w.checksum(),
@@ -185,17 +162,20 @@ func (w *writer) put(c *s3.Client, options option) error {
 	if err != nil {
 		return err
 	}
-	w.etag = bareETag(out.ETag)
-	if w.etag == "" {
+	if bareETag(out.ETag) == "" {
 		return errNoETag
 	}
 	return nil
 }
 
 func (w *writer) complete(c *s3.Client, options option) error {
+	parts := make([]types.CompletedPart, len(w.parts))
+	for i := range parts {
+		parts[i] = types.CompletedPart{PartNumber: aws.Int32(int32(i + 1)), ETag: &w.parts[i]}
+	}
 	out, err := c.CompleteMultipartUpload(w.ctx, &s3.CompleteMultipartUploadInput{
 		Bucket: &w.store.bucket, Key: &w.key, UploadId: w.upload,
-		MultipartUpload: &types.CompletedMultipartUpload{Parts: w.parts},
+		MultipartUpload: &types.CompletedMultipartUpload{Parts: parts},
 	}, options)
 	if err != nil {
 		return err
@@ -204,7 +184,6 @@ func (w *writer) complete(c *s3.Client, options option) error {
 	if out.ETag == nil && out.Key == nil {
 		return errors.New("the response does not confirm that the upload is complete")
 	}
-	w.etag = bareETag(out.ETag)
 	return nil
 }
 
@@ -213,9 +192,6 @@ func (w *writer) completed() (ours bool) {
 	err := w.do(func(c *s3.Client, options option) error {
 		out, err := c.HeadObject(w.ctx, &s3.HeadObjectInput{Bucket: &w.store.bucket, Key: &w.key}, options)
 		ours = err == nil && out.Metadata[tokenKey] == w.token
-		if ours {
-			w.etag = bareETag(out.ETag)
-		}
 		return err
 	})
 	return ours && err == nil

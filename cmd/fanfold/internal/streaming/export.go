@@ -25,14 +25,14 @@ import (
 // output after Ctrl-C, and could not be left out for workers that cannot run it.
 
 const (
-	// maxExportWait is how long an export may be blocked by another export, or lack a worker.
+	// maxExportWait is how long an export may lack a worker.
 	maxExportWait = time.Minute
 	// exportCheckInterval is how often the export is examined.
 	exportCheckInterval = 2 * time.Second
 	// ownSpeed is how many bytes a second this process is assumed to write: a gigabit.
 	ownSpeed = 125e6
-	// stopTimeout limits the wait for the attempts of a canceled export. It exceeds the default
-	// lease, after which the attempts of a lost worker count as stopped.
+	// stopTimeout limits the wait for the attempts of an export that this process takes over. It exceeds
+	// the default lease, after which the attempts of a lost worker count as stopped.
 	stopTimeout = time.Minute
 	// interruptTimeout limits the requests that clean up after Ctrl-C.
 	interruptTimeout = 5 * time.Second
@@ -64,9 +64,31 @@ func (c *Config) workersWrite() bool { return c.Remote && strings.Contains(c.Out
 
 // writeOutput writes the result to --output.
 func (s *session) writeOutput(ctx context.Context, result table) error {
+	err := s.exportOrWrite(ctx, result)
+	if isEmptyRefused(err) {
+		return fmt.Errorf("the result has no lines, and would replace those in %s: "+
+			"check the input, or pass --allow-empty if that is intended", s.Output)
+	}
+	return err
+}
+
+func isEmptyRefused(err error) bool {
+	return err != nil && strings.Contains(err.Error(), mapreduce.NoRows)
+}
+
+// write writes the result from this process.
+func (s *session) write(ctx context.Context, result table) error {
+	var opts []data.WriteOption
+	if s.AllowEmpty {
+		opts = append(opts, data.AllowEmpty())
+	}
+	_, err := result.Write(ctx, s.Output, layouts[s.Compress], opts...)
+	return err
+}
+
+func (s *session) exportOrWrite(ctx context.Context, result table) error {
 	if !strings.Contains(s.Output, "://") {
-		_, err := result.Write(ctx, s.Output, layouts[s.Compress])
-		return err
+		return s.write(ctx, result)
 	}
 	destination, err := data.Open(s.Output)
 	if err != nil {
@@ -82,7 +104,7 @@ func (s *session) writeOutput(ctx context.Context, result table) error {
 			defer s.removeProbe(ctx, probe)
 		}
 		reason, ok := errors.AsType[notExported](err)
-		if !ok || ctx.Err() != nil {
+		if !ok || ctx.Err() != nil || isEmptyRefused(err) {
 			return err
 		}
 		if err := s.yieldToLater(ctx, destination, probe, earlier); err != nil {
@@ -97,12 +119,11 @@ func (s *session) writeOutput(ctx context.Context, result table) error {
 			return err
 		}
 	}
-	_, err = result.Write(ctx, s.Output, layouts[s.Compress])
-	return err
+	return s.write(ctx, result)
 }
 
 // yieldToLater fails if another command has submitted an export since the earlier probes were listed.
-// This process takes no turn, so it would make that export fail, or replace its newer rows. A later
+// This process would delete the probe of that export, or replace its newer rows. A later
 // export has a probe until it has finished, and deletes the given one, if any, at its turn.
 func (s *session) yieldToLater(ctx context.Context, destination data.Store, own string, earlier []string) error {
 	probes, err := listProbes(ctx, destination)
@@ -132,7 +153,7 @@ func listProbes(ctx context.Context, destination data.Store) (probes []string, _
 	return probes, nil
 }
 
-// export has the workers write the output. When it returns, they have stopped, unless ctx has ended.
+// export has the workers write the output. When it returns, they have stopped.
 // The caller must remove the probe, which is "" if there is none.
 func (s *session) export(
 	ctx context.Context, destination data.Store, result table, earlier []string,
@@ -149,7 +170,9 @@ func (s *session) export(
 	if err := upload(ctx, destination, probe, strings.NewReader("")); err != nil {
 		return probe, err
 	}
-	request := exportjob.Request{Table: result.Stored, Folder: s.Output, Probe: probe, Earlier: earlier}
+	request := exportjob.Request{
+		Table: result.Stored, Folder: s.Output, Probe: probe, Earlier: earlier, AllowEmpty: s.AllowEmpty,
+	}
 	files, err := s.runExport(ctx, id, request, result.Counters.BytesWritten)
 	switch {
 	case err == nil:
@@ -232,8 +255,7 @@ func (s *session) watchExport(ctx context.Context, id string, size int64) error 
 		case blocked < maxExportWait:
 		case s.lacksExporter(ctx):
 			return errNoExporter
-		case tasks.postponed > 0:
-			return notExported("another export holds the destination")
+		case tasks.postponed > 0: // it waits for another export, as this process would
 		// A free slot is worth waiting for as long as this process would need for the whole output.
 		case blocked.Seconds() >= float64(size)/ownSpeed:
 			return notExported("no worker has a free slot")
@@ -257,7 +279,7 @@ func countTasks(status *sdk.JobStatus) (n taskCounts) {
 func (s *session) lacksExporter(ctx context.Context) bool {
 	request := &apiv1.ListWorkersRequest{Namespace: s.namespace(ctx)}
 	answer, err := call(ctx, s.client, apiv1connect.FanfoldClient.ListWorkers, request)
-	need := statusview.Need{Task: exportName(layouts[s.Compress]) + ".write", Queue: s.RemoteQueue}
+	need := statusview.Need{Task: exportName(layouts[s.Compress]) + mapreduce.StageSuffix, Queue: s.RemoteQueue}
 	return err == nil && need.Missing(answer.GetWorkers()) != ""
 }
 
@@ -304,8 +326,8 @@ func (s *session) removeProbe(ctx context.Context, probe string) {
 	}
 }
 
-// stopExport cancels an export job unless it has finished. If ctx has not ended, it also waits for
-// the job's attempts, which could otherwise damage the next output.
+// stopExport cancels an export job unless it has finished, and waits for its attempts. One that has
+// begun to publish finishes first.
 func (s *session) stopExport(ctx context.Context, id string) error {
 	cleaning, cancel := forCleanup(ctx)
 	defer cancel()
@@ -319,11 +341,7 @@ func (s *session) stopExport(ctx context.Context, id string) error {
 	}
 	if state != sdk.Success {
 		s.awaitAttempts(ctx, id)
-	}
-	if state != sdk.Success && ctx.Err() == nil { // while attempts run, other exports must wait
-		if destination, err := data.Open(s.Output); err == nil {
-			_ = destination.Remove(cleaning, exportjob.ClaimName(id)) // readers skip it if it remains
-		}
+		exportjob.Discard(ctx, s.Output, id)
 	}
 	// The command reports the failure. Left in the dead-letter queue, it would call for a retry that
 	// cannot succeed, after every run on workers that may not write there.
@@ -333,11 +351,18 @@ func (s *session) stopExport(ctx context.Context, id string) error {
 	return nil
 }
 
-// awaitAttempts waits until the workers have stopped the attempts of a finished export. It gives up
-// after stopTimeout: an attempt that is still running then is like that of a frozen worker.
+// awaitAttempts waits until the workers have stopped the attempts of a finished export. After Ctrl-C it
+// has no limit, since a second one ends the process. Otherwise it gives up after stopTimeout: an attempt
+// that is still running then is like that of a frozen worker.
 func (s *session) awaitAttempts(ctx context.Context, id string) {
-	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	isInterrupted := ctx.Err() != nil
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
+	if isInterrupted {
+		fmt.Fprintln(s.Err, "waiting for the workers to stop, or to finish publishing; press Ctrl-C again to exit now")
+	} else {
+		defer time.AfterFunc(stopTimeout, cancel).Stop()
+	}
 	request := &apiv1.KnownJobsRequest{Namespace: s.namespace(ctx), Ids: []string{id}, Step: "end"}
 	for {
 		known, err := call(ctx, s.client, apiv1connect.FanfoldClient.KnownJobs, request)

@@ -66,9 +66,6 @@ func (s *session) resume(ctx context.Context) (bool, error) {
 			return false, err
 		}
 		s.removeProbe(ctx, exportjob.ProbeName(earlier.Export))
-		if err := s.removeMarker(ctx); err != nil {
-			return false, err
-		}
 	}
 	status, err := s.client.Status(ctx, earlier.Job)
 	if errors.Is(err, sdk.ErrNotFound) {

@@ -20,7 +20,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/exportjob"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -38,6 +37,7 @@ type Config struct {
 	Attempts   int
 	CopySlow   bool // speculative execution: run slow tasks twice
 	Fresh      bool // do not resume
+	AllowEmpty bool // a result without lines may replace one that has some
 	Strict     bool // fail if a remote command may lack a file or variable
 	// Remote runs the commands on the workers that serve RemoteQueue instead of in this process.
 	Remote      bool
@@ -85,9 +85,6 @@ func Run(ctx context.Context, c Config) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.state.close(err == nil)) }()
-	if err := s.removeMarker(ctx); err != nil {
-		return accessError(ctx, fmt.Errorf("--output: %w", err))
-	}
 	s.runner = runner{env: os.Environ(), showLine: s.display.Note, warn: s.warnOnce, running: new(sync.WaitGroup)}
 	s.runner.ended = func() error { return s.observe(false) }
 	// Keep the data store beside the embedded node, so that both are deleted together.
@@ -133,14 +130,6 @@ func (s *session) prepare(ctx context.Context) (err error) {
 		s.Spec.Lenient = !s.Strict && len(s.Spec.Variables) > 0 // not in the key, so that a job of release 0.4 resumes
 	}
 	return err
-}
-
-// removeMarker removes the _SUCCESS of an earlier run, which would outlast a failure of this one.
-func (s *session) removeMarker(ctx context.Context) error {
-	if _, err := os.Stat(s.Output); s.Output == "" || (err != nil && !strings.Contains(s.Output, "://")) {
-		return nil
-	}
-	return exportjob.RemoveSuccess(ctx, s.Output)
 }
 
 func (s *session) run(ctx context.Context) error {

@@ -13,6 +13,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"regexp"
@@ -20,7 +21,6 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
-	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -41,7 +41,7 @@ func heartbeatName(o Owner) string { return filePrefix + o.ID + ".heartbeat" }
 type state string
 
 const (
-	staging   state = "staging"   // it writes hidden files
+	staging   state = "staging"   // it writes files out of sight
 	waiting   state = "waiting"   // it waits for its turn
 	entering  state = "entering"  // it keeps others from taking the turn while it takes its own
 	holding   state = "holding"   // it may change the parts in its scope
@@ -62,9 +62,6 @@ type entry struct {
 type Claim struct {
 	Owner       Owner
 	Destination store.Store
-	// SkipDenied ignores the claims that may not be read, with a notice. The exports of release 0.6
-	// needed no permission to read their destination.
-	SkipDenied bool
 }
 
 // readJSON leaves into unchanged if the file is missing, or if a power failure has cut it short.
@@ -121,28 +118,27 @@ func (c Claim) read(ctx context.Context) (own entry, others []entry, _ error) {
 			all = append(all, entry{Owner: Owner{ID: file.Name[len(filePrefix):]}})
 		}
 	}
-	denied := make([]bool, len(all))
 	err := store.Concurrently(len(all), func(i int) error {
-		err := readJSON(ctx, c.Destination, filePrefix+all[i].Owner.ID, &all[i])
-		denied[i] = c.SkipDenied && errors.Is(err, fs.ErrPermission)
-		if denied[i] {
-			return nil
-		}
-		return err
+		return readJSON(ctx, c.Destination, filePrefix+all[i].Owner.ID, &all[i])
 	})
-	for i, e := range all {
-		switch {
-		case e.Owner.ID == c.Owner.ID:
+	if errors.Is(err, fs.ErrPermission) {
+		err = fmt.Errorf("to take turns, an export needs permission to read %s* in its destination: %w", filePrefix, err)
+	}
+	for _, e := range all {
+		if e.Owner.ID == c.Owner.ID {
 			own = e
-		case denied[i]:
-			fieldloss.In(ctx).At("output").Add("another export may have mixed its files with these: "+
-				"to take turns, workers need permission to read "+filePrefix+"* in the destination; "+
-				"delete those files if no export is running", 0)
-		default:
+		} else {
 			others = append(others, e)
 		}
 	}
 	return own, others, err
+}
+
+// state returns how far the export has come, or "" without a claim.
+func (c Claim) state(ctx context.Context) (state, error) {
+	var own entry
+	err := readJSON(ctx, c.Destination, filePrefix+c.Owner.ID, &own)
+	return own.State, err
 }
 
 // ClockOffset returns how far the destination's clock is ahead of this machine's. The claim must
@@ -197,14 +193,13 @@ func (c Claim) IsPublishing(ctx context.Context, scope Scope) (bool, error) {
 	return publisher != nil, err
 }
 
-// Release removes the claim, what killed attempts have left of it, and the export's intents.
+// Release removes the claim, and what killed attempts have left of it.
 func (c Claim) Release(ctx context.Context) error {
 	for file, err := range c.Destination.List(ctx, mapreduce.TempPrefix+filePrefix+c.Owner.ID) {
-		if err != nil {
-			return err
+		if err == nil {
+			err = c.Destination.Remove(ctx, file.Name)
 		}
-		// A policy for release 0.7 need not allow deleting an intent.
-		if err := c.Destination.Remove(ctx, file.Name); err != nil && !errors.Is(err, fs.ErrPermission) {
+		if err != nil {
 			return err
 		}
 	}

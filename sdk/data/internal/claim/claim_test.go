@@ -31,11 +31,11 @@ func TestClaim_OfAnUnknownOwnerLastsWhileItSendsHeartbeats(t *testing.T) {
 			}
 		}
 		must(t, remote.write(t.Context(), entry{State: holding}))
-		wantAfter(9*time.Minute, true)
+		wantAfter(50*time.Second, true)
 		stop := remote.Heartbeat(t.Context())
 		wantAfter(15*time.Minute, true)
 		stop()
-		wantAfter(11*time.Minute, false)
+		wantAfter(time.Minute, false)
 	})
 }
 

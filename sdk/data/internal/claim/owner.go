@@ -29,9 +29,11 @@ const LastStep = "end"
 // If nobody can tell whether its owner runs, a claim counts for this long after it or its last
 // heartbeat was written.
 const (
-	stagingTimeout   = 24 * time.Hour
-	turnTimeout      = 10 * time.Minute
-	finishingTimeout = time.Minute
+	stagingTimeout = 24 * time.Hour
+	// turnTimeout allows for the workers of release 0.9, which send a heartbeat once a minute.
+	turnTimeout = 2 * time.Minute
+	// processTimeout replaces both for an export without a job, which sends heartbeats throughout.
+	processTimeout = time.Minute
 )
 
 // Owner is an export in a job, or one that a process runs by itself.
@@ -53,8 +55,12 @@ func formatID(n uint64) string { return fmt.Sprintf("%0*d", IDLen, n%1e12) }
 func OfTask(ctx context.Context) Owner {
 	info := sdk.Info(ctx)
 	nesting, _ := path.Split(info.Step)
-	step := nesting + LastStep
-	return Owner{ID: formatID(xxhash.Sum64String(info.Job + step)), Job: info.Job, Step: step}
+	return OfJob(info.Job, nesting+LastStep)
+}
+
+// OfJob returns the export that ends with a step of a job.
+func OfJob(job, step string) Owner {
+	return Owner{ID: formatID(xxhash.Sum64String(job + step)), Job: job, Step: step}
 }
 
 // inProcess has the IDs from OfProcess that are not done.
@@ -162,6 +168,9 @@ func (o Owner) processStatus() status {
 func (c Claim) isLive(ctx context.Context, e entry, timeout time.Duration) (bool, error) {
 	if status, err := c.Owner.statusOf(ctx, e.Owner); status != unknown || err != nil {
 		return status == running, err
+	}
+	if !e.Owner.IsJob() {
+		timeout = min(timeout, processTimeout)
 	}
 	isRecent := func(t time.Time) bool { return time.Since(t).Abs() < timeout }
 	if isRecent(e.Written) {

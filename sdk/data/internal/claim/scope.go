@@ -7,7 +7,7 @@ import (
 
 // Scope is the set of parts that an export replaces.
 type Scope struct {
-	// Format is the parts' extension, without that of a compression.
+	// Format is the parts' extension. Only release 0.9 compares it: a destination has one format.
 	Format string `json:"format"`
 	// Dirs are sorted, and end with a slash, so day=1/ is no prefix of day=10/. The destination
 	// itself is "".
@@ -18,16 +18,7 @@ type Scope struct {
 
 // Overlaps reports whether a part can be in both scopes.
 func (s Scope) Overlaps(other Scope) bool {
-	if s.Format != other.Format {
-		return false
-	}
 	return slices.ContainsFunc(other.Dirs, s.Contains) || slices.ContainsFunc(s.Dirs, other.Contains)
-}
-
-// Covers reports whether the scope has all parts of another.
-func (s Scope) Covers(other Scope) bool {
-	isOutside := func(dir string) bool { return !s.Contains(dir) }
-	return s.Format == other.Format && (s.Recursive || !other.Recursive) && !slices.ContainsFunc(other.Dirs, isOutside)
 }
 
 // Contains reports whether the scope has a directory.

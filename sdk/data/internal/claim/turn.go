@@ -4,68 +4,65 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
-	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
 const (
 	// An export looks again after turnInterval for each one ahead of it, up to maxTurnInterval.
 	turnInterval    = 500 * time.Millisecond
 	maxTurnInterval = 10 * time.Second
-	// A task polls for finishing exports this often before it gives up its slot, which they may need.
-	finishingPolls    = 50
-	finishingInterval = 20 * time.Millisecond
+	// An export looks for finishing ones every finishingInterval, for up to finishingTimeout.
+	finishingInterval = 50 * time.Millisecond
+	finishingTimeout  = time.Minute
+	heartbeatInterval = 15 * time.Second
 )
 
-// Take takes the export's turn at a scope, unless it has it. While others are ahead, the error is
-// that of sdk.Snooze. admit is called when no other job can change the scope, and may reject the
-// export. If two tasks of an export call Take at once, another export may get between them.
+// Take takes the export's turn at a scope, unless it has it. While others are ahead, a process waits,
+// and a job gets the error of sdk.Snooze. admit is called when no other export can change the scope,
+// and may reject this one.
 //
-// The exports that Take does not wait for lose their turns, so that Check fails for them. An export
-// without a job waits for none, and none waits for it: nobody could tell when it has died.
+// The exports that Take does not wait for lose their turns, so that Check fails for them.
 func (c Claim) Take(ctx context.Context, scope Scope, admit func() error) error {
-	own, others, err := c.read(ctx)
-	if err != nil || own.State == holding {
-		return err
-	}
-	own.Scope = scope
-	if c.Owner.IsJob() {
-		if others, err = c.enter(ctx, own, others); err != nil {
+	for {
+		own, others, err := c.read(ctx)
+		if err != nil || own.State == holding {
+			return err
+		}
+		own.Scope = scope
+		others, wait, err := c.enter(ctx, own, others)
+		switch {
+		case err != nil:
+			return err
+		case wait == 0:
+			return c.hold(ctx, scope, others, admit)
+		case c.Owner.IsJob():
+			return sdk.Snooze(wait)
+		}
+		if err := Sleep(ctx, wait); err != nil {
 			return err
 		}
 	}
-	if err := c.displace(ctx, others, scope, admit); err != nil || !c.Owner.IsJob() {
-		return err
-	}
-	own.State = holding
-	return c.write(ctx, own)
 }
 
-// TakePart is Take for a task of a job that knows only its own part of the scope. Other jobs then
-// wait for the whole destination, until a call of Take narrows the claim. But only the exports that
-// overlap the part lose their turns, so those of other directories can still be retried.
-func (c Claim) TakePart(ctx context.Context, part Scope, admit func() error) error {
-	own, others, err := c.read(ctx)
-	if err != nil || own.State == holding {
-		return err
+// Sleep waits for d, unless ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(d):
+		return nil
 	}
-	own.Scope = Scope{Format: part.Format, Dirs: []string{""}, Recursive: true}
-	if others, err = c.enter(ctx, own, others); err != nil || len(part.Dirs) == 0 {
-		return err
-	}
-	return c.displace(ctx, others, part, admit)
 }
 
-// displace ends the turns of other exports at a scope, if admit agrees.
-func (c Claim) displace(ctx context.Context, others []entry, scope Scope, admit func() error) error {
-	if err := admit(); private.StaticOf[sdk.Client]().IsPermanent(err) {
-		return errors.Join(err, c.Release(ctx))
-	} else if err != nil {
+// hold ends the turns of other exports at a scope and begins this one's, if admit agrees.
+func (c Claim) hold(ctx context.Context, scope Scope, others []entry, admit func() error) error {
+	if err := admit(); err != nil {
 		return err
 	}
 	for _, e := range others {
@@ -75,14 +72,15 @@ func (c Claim) displace(ctx context.Context, others []entry, scope Scope, admit 
 			}
 		}
 	}
-	return nil
+	return c.write(ctx, entry{State: holding, Scope: scope})
 }
 
-// enter returns the other claims once none is ahead. Of two exports that enter together, at least
-// one finds the other's claim after it has written its own. If both do, their tickets decide.
-func (c Claim) enter(ctx context.Context, own entry, others []entry) (_ []entry, err error) {
+// enter returns the other claims if none is ahead, and otherwise how long to wait. Of two exports that
+// enter together, at least one finds the other's claim after it has written its own. If both do, their
+// tickets decide.
+func (c Claim) enter(ctx context.Context, own entry, others []entry) (_ []entry, wait time.Duration, err error) {
 	if own.Owner, err = c.Owner.located(ctx); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	if own.Ticket == 0 {
 		for _, e := range others {
@@ -90,60 +88,61 @@ func (c Claim) enter(ctx context.Context, own entry, others []entry) (_ []entry,
 		}
 		own.Ticket++
 	}
-	if err := c.yield(ctx, own, others); err != nil {
-		return nil, err
+	if wait, err = c.yield(ctx, own, others); wait > 0 || err != nil {
+		return nil, wait, err
 	}
 	own.State = entering
 	if err := c.write(ctx, own); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	if _, others, err = c.read(ctx); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	return others, c.yield(ctx, own, others)
+	wait, err = c.yield(ctx, own, others)
+	return others, wait, err
 }
 
-// yield queues the export and returns a snooze, if a live one is ahead of it.
-func (c Claim) yield(ctx context.Context, own entry, others []entry) error {
+// yield queues the export and returns how long to wait, if a live one is ahead of it.
+func (c Claim) yield(ctx context.Context, own entry, others []entry) (time.Duration, error) {
 	ahead := slices.DeleteFunc(slices.Clone(others), func(e entry) bool { return !e.isAheadOf(own) })
 	first, err := c.firstLive(ctx, ahead, turnTimeout)
 	if first == nil {
-		return err
+		return 0, err
 	}
 	if own.State != waiting {
-		sdk.Log(ctx).Info("waiting for another export to the same directories", "other", first.Job)
-		own.State = waiting
-		if err := c.write(ctx, own); err != nil {
-			return err
+		log := slog.Default()
+		if c.Owner.IsJob() {
+			log = sdk.Log(ctx)
 		}
+		log.Info("waiting for another export to the same directories", "other", cmp.Or(first.Job, first.Host))
+		own.State = waiting
+		err = c.write(ctx, own)
 	}
-	return sdk.Snooze(min(time.Duration(len(ahead))*turnInterval, maxTurnInterval))
+	return min(time.Duration(len(ahead))*turnInterval, maxTurnInterval), err
 }
 
 func (e entry) isAheadOf(other entry) bool {
 	// Another cluster is most likely one that this has replaced.
-	if e.Owner.Cluster != other.Owner.Cluster || !e.Scope.Overlaps(other.Scope) {
+	isOfOtherCluster := e.Owner.IsJob() && other.Owner.IsJob() && e.Owner.Cluster != other.Owner.Cluster
+	if isOfOtherCluster || !e.Scope.Overlaps(other.Scope) {
 		return false
 	}
 	isEarlier := cmp.Or(cmp.Compare(e.Ticket, other.Ticket), cmp.Compare(e.Owner.ID, other.Owner.ID)) < 0
 	return e.State != waiting || isEarlier
 }
 
+// GiveUpTurn lets others go first. The export keeps its staged files.
+func (c Claim) GiveUpTurn(ctx context.Context) error { return c.write(ctx, entry{State: staging}) }
+
 // Heartbeat shows exports that cannot ask the cluster that this one runs, until stop is called. It
-// has a file of its own, because writing the claim could bring back a lost turn. It writes at whole
-// minutes, so that a series of short tasks does too.
+// has a file of its own, because writing the claim could bring back a lost turn.
 func (c Claim) Heartbeat(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var beating sync.WaitGroup
 	beating.Go(func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case now := <-time.After(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute))):
-				if found, _ := c.exists(ctx); found { // after an error, the next minute is soon enough
-					_ = writeJSON(ctx, c.Destination, heartbeatName(c.Owner), now, false)
-				}
+		for Sleep(ctx, heartbeatInterval) == nil {
+			if found, _ := c.exists(ctx); found { // after an error, the next one is soon enough
+				_ = writeJSON(ctx, c.Destination, heartbeatName(c.Owner), time.Now(), false)
 			}
 		}
 	})
@@ -153,16 +152,15 @@ func (c Claim) Heartbeat(ctx context.Context) (stop func()) {
 	}
 }
 
-// ErrLost is the error of Check for a claim that is gone.
-var ErrLost = errors.New(mapreduce.TakenOver + ": submit a new job to replace it. " +
-	"If there was none, note that all workers have to share this folder")
+// ErrLost is the error of Check for a turn that is gone.
+var ErrLost = errors.New(mapreduce.TakenOver + ": export again to replace it")
 
-// Check fails permanently unless the export still has the turn that it took under the given ID.
-func (c Claim) Check(ctx context.Context, id string) error {
-	if id != c.Owner.ID {
-		return sdk.Permanent(errors.New("a fork cannot continue another job's export: fork from the step prepare"))
+// Check fails permanently unless the export has its turn.
+func (c Claim) Check(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
-	if found, err := c.exists(ctx); found || err != nil {
+	if state, err := c.state(ctx); state == holding || err != nil {
 		return err
 	}
 	return sdk.Permanent(ErrLost)
@@ -179,9 +177,10 @@ func (c Claim) Finish(ctx context.Context, succeed func() error) error {
 	return errors.Join(succeed(), c.Release(ctx))
 }
 
-// AwaitFinishing waits for the exports that are in Finish. In a job it may return a snooze.
+// AwaitFinishing waits for the exports that are in Finish. It cannot snooze, because a canceled job
+// would not continue. So it has a limit: the other export may be waiting for this task's slot.
 func (c Claim) AwaitFinishing(ctx context.Context) error {
-	for polls := 0; polls < finishingPolls || !c.Owner.IsJob(); polls++ {
+	for began := time.Now(); time.Since(began) < finishingTimeout; {
 		_, others, err := c.read(ctx)
 		if err != nil {
 			return err
@@ -190,11 +189,9 @@ func (c Claim) AwaitFinishing(ctx context.Context) error {
 		if first, err := c.firstLive(ctx, others, finishingTimeout); first == nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(finishingInterval):
+		if err := Sleep(ctx, finishingInterval); err != nil {
+			return err
 		}
 	}
-	return sdk.Snooze(turnInterval)
+	return nil
 }

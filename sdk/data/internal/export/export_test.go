@@ -2,7 +2,6 @@ package export
 
 import (
 	"fmt"
-	"iter"
 	"regexp"
 	"testing"
 	"testing/fstest"
@@ -10,13 +9,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
-	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
 func TestHiddenNames_AreDeletedByRelease05(t *testing.T) {
 	deleted := regexp.MustCompile(`^\.new-part-\d{5}\.sheet\.csv-\d+$`)
 	owner := claim.Owner{ID: "123456789012"}
-	for _, name := range []string{Marker(".sheet.csv"), Staged(Part(7, ".sheet.csv"), owner)} {
+	for _, name := range []string{Marker(".sheet.csv"), listName("sheet.csv"), stagedName(Part(7, ".sheet.csv"), owner)} {
 		if !deleted.MatchString(name) || HiddenExtension(".new-"+name+"-1") != ".sheet.csv" {
 			t.Errorf("%s, or its temporary file, would stay", name)
 		}
@@ -38,15 +36,19 @@ func TestSorter_KeepsTheOrderOfRowsThatSpill(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	err := s.Each(func(dir string, rows iter.Seq2[*spill.Cursor, error]) error {
-		for c, err := range rows {
+	err := s.Sort()
+	for n, dir := range s.Directories {
+		if n%5 == 1 { // a caller may skip a directory
+			delete(want, dir)
+			continue
+		}
+		for c, err := range s.Rows(n) {
 			if err != nil {
-				return err
+				t.Fatal(err)
 			}
 			got[dir] = append(got[dir], string(c.Value))
 		}
-		return nil
-	})
+	}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Error(err, diff)
 	}

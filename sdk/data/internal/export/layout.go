@@ -52,13 +52,6 @@ var Compressors = map[Layout]func(io.Writer) (io.WriteCloser, error){
 	},
 }
 
-// Replaces reports whether an export in this layout replaces or deletes the parts with an
-// extension.
-func (l Layout) Replaces(extension string) bool {
-	other := Layout(strings.TrimPrefix(extension, "."))
-	return other == l || (Compressors[l] != nil && (other == AsLines || Compressors[other] != nil))
-}
-
 // rowFunc is a format.Writer for a format without a footer.
 type rowFunc func(row reflect.Value) error
 

@@ -1,287 +1,315 @@
 package export
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"path"
-	"path/filepath"
+	"io"
+	"io/fs"
+	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
-// No store can replace several files at once. So an export puts a marker into a directory before it
-// changes a part there, and removes its markers only when all directories are complete. A source
-// fails if it meets a marker; see CheckMarkers.
+const (
+	// parallelWrites is how many partitions one task or process encodes at once.
+	parallelWrites = 4
+	// maxTries is how often an attempt tries to replace the parts. A canceled job gets no other attempt.
+	maxTries = 3
+	tryPause = 100 * time.Millisecond
+)
 
-// SuccessMarker is an empty file that marks the output as complete. Hadoop and Spark use the same
-// name.
-const SuccessMarker = "_SUCCESS"
+// Publication is the last task of an export, which replaces the parts in a scope.
+type Publication struct {
+	Destination
+	Scope      claim.Scope
+	Partitions []Partition
+	// Staged has the results of Stage, by partition. It may be shorter than Partitions.
+	Staged []Staged
+	// Admit may reject the export as it takes its turn. An attempt that continues a turn skips it.
+	Admit func(context.Context) error
+	// Prepare is called by every attempt that has the turn, before it changes anything.
+	Prepare func(context.Context) error
 
-// SkippedName is the output file that lists bad records. Glob patterns skip it, like _SUCCESS.
-const SkippedName = "_skipped.jsonl"
-
-// Destination is the directory or bucket of an export. Its subdirectories are named with a final
-// slash, and the destination itself as "".
-type Destination struct {
-	Store  store.Store
-	Folder string
-	Layout Layout
-	Claim  claim.Claim
-	// Turn is the ID of the claim under which a job has taken its turn. It is "" until the job has
-	// taken it, and for an export that runs without a job.
-	Turn string
-	// Stated is set for ReplacedRows, with which the program states the directory to replace. Such
-	// an export applies stricter checks. The other forms existed in release 0.6, and must keep its
-	// programs working.
-	Stated bool
-	// Tables is the address of the data store that has the history. It is "" if that is not known.
-	Tables string
-	// Race is set in a task that may have a second attempt at the same time.
-	Race *Race
-	// Sender is nil until TrackRequests is called, and for a directory.
-	Sender *claim.Sender
+	isAdmitted bool // this attempt has begun to take the turn
+	hasBegun   bool // this attempt has passed the last point at which it can be canceled
 }
 
-// Stages reports whether files can be renamed, so that the old ones stay until all new ones are
-// written. That needs a path, which a URL does not give even if its store is a directory.
-func (d Destination) Stages() bool { return !strings.Contains(d.Folder, "://") }
-
-// MarkerOf returns the marker that guards a file, or "" if that is not a part.
-func MarkerOf(name string) string {
-	dir, extension := SplitPart(name)
-	if extension == "" {
-		return ""
-	}
-	return dir + Marker(extension)
-}
-
-// CheckTurn fails if the export may no longer change the destination.
-func (d Destination) CheckTurn(ctx context.Context) error {
-	if d.Turn == "" || ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return d.Claim.Check(ctx, d.Turn)
-}
-
-// DuringTurn returns a context whose delayed changes are dropped once the export has lost its turn.
-func (d Destination) DuringTurn(ctx context.Context) context.Context {
-	return store.WithRecheck(ctx, func(ctx context.Context) (bool, error) {
-		err := d.CheckTurn(ctx)
-		if errors.Is(err, claim.ErrLost) {
-			return false, nil
+// Run publishes the export, and returns its files. It can be repeated from any point.
+func (p *Publication) Run(ctx context.Context) ([]File, error) {
+	p.Staged = append(slices.Clip(p.Staged), make([]Staged, len(p.Partitions)-len(p.Staged))...)
+	// Without a checkpoint, an attempt could not tell a turn that it has ended from a lost one.
+	if p.Claim.Owner.IsJob() {
+		var noticed mapreduce.Counters
+		if isComplete, err := sdk.Saved(ctx, &noticed); err != nil {
+			return nil, err
+		} else if isComplete {
+			fieldloss.In(ctx).Merge(noticed)
+			return p.repeatEnd(ctx)
 		}
-		return err == nil, err
+	}
+	err := p.run(ctx)
+	switch {
+	case err == nil:
+		return slices.DeleteFunc(p.files(), func(f File) bool { return IsList(f.Name) }), nil
+	case !p.Claim.Owner.IsJob(), IsFinal(ctx, err):
+		p.Discard(ctx, p.Scope)
+	case p.isAdmitted && !p.hasBegun: // others need not wait for the next attempt
+		_ = p.Claim.GiveUpTurn(ctx)
+	}
+	return nil, err
+}
+
+func (p *Publication) files() (files []File) {
+	for _, s := range p.Staged {
+		files = append(files, s.Files...)
+	}
+	return files
+}
+
+// repeatEnd is Run for an export whose parts are in place, or have been replaced by a later export.
+func (p *Publication) repeatEnd(ctx context.Context) ([]File, error) {
+	err := p.eachPartition(ctx, func(ctx context.Context, i int) error {
+		if p.Staged[i].Owner != "" {
+			return nil
+		}
+		return p.Partitions[i].use(ctx, func(content Content) (err error) { // only to learn the sizes
+			files := filesOf(content)
+			for j := 0; j < len(files) && err == nil; j++ {
+				files[j].Size, err = content.copyTo(ctx, j, io.Discard)
+			}
+			p.Staged[i].Files = files
+			return err
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return p.files(), p.succeed(ctx)
+}
+
+func (p *Publication) run(ctx context.Context) error {
+	lasting, cancel := p.outlast(ctx)
+	defer cancel()
+	stopHeartbeat := p.Claim.Heartbeat(lasting)
+	defer stopHeartbeat()
+	if !p.Claim.Owner.IsJob() { // a job has staged in other tasks
+		if err := p.stageMissing(ctx); err != nil {
+			return err
+		}
+	}
+	if err := p.Claim.Take(ctx, p.Scope, func() error { return p.admit(ctx) }); err != nil {
+		return err
+	}
+	old, err := p.prepare(ctx)
+	if err != nil {
+		return err
+	}
+	p.hasBegun = true
+	if err := p.replace(p.duringTurn(lasting), old); err != nil {
+		return err
+	}
+	if p.Claim.Owner.IsJob() {
+		// A task that has been stopped can save nothing. Its retry publishes again.
+		if err := sdk.Save(ctx, fieldloss.In(ctx).Counters()); err != nil && ctx.Err() == nil {
+			return err
+		}
+	}
+	stopHeartbeat()
+	return p.succeed(lasting)
+}
+
+// outlast returns a context that ignores a cancellation and a shutdown. It still ends if the task is
+// given to another attempt, which will finish the export.
+func (p *Publication) outlast(ctx context.Context) (context.Context, func()) {
+	lasting, cancel := context.WithCancelCause(store.WithoutRecheck(context.WithoutCancel(ctx)))
+	stop := context.AfterFunc(ctx, func() {
+		cause := context.Cause(ctx)
+		if p.Claim.Owner.IsJob() && !IsFinal(ctx, nil) && !errors.Is(cause, sdk.ErrDraining) {
+			cancel(cause)
+		}
+	})
+	return lasting, func() {
+		stop()
+		cancel(nil)
+	}
+}
+
+func (p *Publication) admit(ctx context.Context) error {
+	p.isAdmitted = true
+	if err := p.checkDataSet(ctx, p.Scope); err != nil {
+		return err
+	}
+	if err := p.Admit(ctx); err != nil {
+		return err
+	}
+	return p.admitJob(ctx, p.Scope)
+}
+
+// prepare does all that can fail or take long before the first change. It returns the old files.
+func (p *Publication) prepare(ctx context.Context) (old contents, err error) {
+	if err := p.Prepare(ctx); err != nil {
+		return old, err
+	}
+	if p.Claim.Owner.IsJob() {
+		if err := p.stageMissing(ctx); err != nil {
+			return old, err
+		}
+	}
+	if old, err = p.contents(ctx, p.Scope); err != nil {
+		return old, err
+	}
+	hasFound, err := p.discardEnded(ctx, old)
+	if err == nil && hasFound { // their export may have published some of them meanwhile
+		old, err = p.contents(ctx, p.Scope)
+	}
+	if err != nil {
+		return old, err
+	}
+	if _, isBucket := p.Store.(store.Stager); isBucket {
+		if err := p.stageLists(ctx, old); err != nil {
+			return old, err
+		}
+	}
+	if err := p.checkSpelling(old); err != nil {
+		return old, err
+	}
+	return old, context.Cause(ctx)
+}
+
+func (p *Publication) eachPartition(ctx context.Context, f func(ctx context.Context, i int) error) error {
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(parallelWrites)
+	for i := range p.Partitions {
+		all.Go(func() error {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			return f(ctx, i)
+		})
+	}
+	return all.Wait()
+}
+
+// stageMissing stages the partitions that are not, or no longer.
+func (p *Publication) stageMissing(ctx context.Context) error {
+	isIntact := make([]bool, len(p.Staged))
+	err := store.Concurrently(len(p.Staged), func(i int) (err error) {
+		isIntact[i], err = p.isIntact(ctx, p.Staged[i])
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return p.eachPartition(ctx, func(ctx context.Context, i int) (err error) {
+		if !isIntact[i] {
+			p.Staged[i], err = p.Stage(ctx, p.Partitions[i])
+		}
+		return err
 	})
 }
 
-// KeepTurn sends heartbeats for the export's turn, if it has one, until stop is called.
-func (d Destination) KeepTurn(ctx context.Context) (stop func()) {
-	if d.Turn == "" {
-		return func() {}
-	}
-	return d.Claim.Heartbeat(ctx)
-}
-
-// Change calls change, which replaces or deletes a file, if the export still has its turn. No store
-// can check the turn and change the file atomically, so Change checks again afterward. If the turn
-// is gone by then, the change may have damaged a later export, so Change writes the directory's
-// marker again and removes _SUCCESS, unless that is still the _SUCCESS of this export.
-func (d Destination) Change(ctx context.Context, name string, change func() error) error {
-	if err := d.WinRace(ctx); err != nil {
-		return err
-	}
-	// An export that takes the turn after this check must find the intent.
-	if err := d.Sender.Announce(ctx); err != nil {
-		return err
-	}
-	if err := d.CheckTurn(ctx); err != nil {
-		return err
-	}
-	if err := d.Sender.Send(change); err != nil {
-		return err
-	}
-	ctx, cancel := withGrace(store.WithoutRecheck(ctx), repairGrace) // the repair is for a task that has ended
-	defer cancel()
-	err := d.CheckTurn(ctx)
-	if marker := MarkerOf(name); marker != "" && errors.Is(err, claim.ErrLost) && !d.isOwnSuccess(ctx) {
-		return errors.Join(err, store.WriteFile(ctx, d.Store, marker, nil, true), d.Store.Remove(ctx, SuccessMarker))
-	}
+// stageLists adds the lists of parts as a further partition.
+func (p *Publication) stageLists(ctx context.Context, old contents) error {
+	content := p.listsOf(p.files(), old.lists)
+	lists := func(context.Context) (Content, error) { return content, nil }
+	staged, err := p.Stage(ctx, lists)
+	p.Partitions = append(slices.Clip(p.Partitions), lists)
+	p.Staged = append(p.Staged, staged)
 	return err
 }
 
-// repairGrace is how long the second check of Change may outlast its context. It must not be cut
-// short by the cancellation that ends a turn, but neither wait for minutes for a store that is down.
-const repairGrace = 20 * time.Second
-
-// withGrace returns a context that ends some time after ctx.
-func withGrace(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
-	extended, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(grace, cancel) })
-	return extended, func() {
-		stop()
-		cancel()
+// changing returns the files that the export will write or delete.
+func (p *Publication) changing(old contents) []string {
+	names := old.partNames()
+	for _, f := range p.files() {
+		names = append(names, f.Name)
 	}
+	return names
 }
 
-// Commit publishes a file as a Change. With CopySlow the file is uploaded first, so that the Race
-// is won as late as possible, and so that a later export can withdraw the upload.
-func (d Destination) Commit(ctx context.Context, name string, file store.Writer) error {
-	if uploader, ok := file.(store.Uploader); ok && d.Race != nil {
-		if err := uploader.Upload(); err != nil {
+func (p *Publication) checkSpelling(old contents) error {
+	if !p.isLocal() {
+		return nil
+	}
+	spelling := Spelling{}
+	for _, name := range p.changing(old) {
+		if err := spelling.Check(os.DirFS(p.Folder), name); err != nil {
 			return err
 		}
 	}
-	return d.Change(ctx, name, func() error { return file.Commit(true) })
+	return nil
 }
 
-// markersOf returns the markers that guard the parts among some files.
-func markersOf(names []string) (markers []string) {
-	for _, name := range names {
-		if marker := MarkerOf(filepath.ToSlash(name)); marker != "" {
-			markers = append(markers, marker)
+// replace makes all changes but the writing of _SUCCESS.
+func (p *Publication) replace(ctx context.Context, old contents) error {
+	markers := markersOf(p.changing(old))
+	isPublished := make([]bool, len(p.Partitions))
+	for try := 1; ; try++ {
+		err := p.mark(ctx, markers)
+		if err == nil {
+			err = p.publishAll(ctx, isPublished)
+		}
+		if err == nil {
+			err = p.deleteOld(ctx, old, markers)
+		}
+		if err == nil || try == maxTries || IsFinal(ctx, err) || claim.Sleep(ctx, tryPause) != nil {
+			return err
 		}
 	}
-	slices.Sort(markers)
-	return slices.Compact(markers)
 }
 
-// Mark must be called before files are replaced or deleted. It removes _SUCCESS after the markers
-// are in place, because until then an export to other directories may write it again. In a
-// Race, both are deferred until the attempt has won.
-func (d Destination) Mark(ctx context.Context, names ...string) error {
-	if d.isRacing() {
-		d.Race.unmarked = append(d.Race.unmarked, names...)
-		return nil
-	}
-	markers := markersOf(names)
-	if len(markers) == 0 {
-		return nil
-	}
-	if err := d.placeMarkers(ctx, markers); err != nil {
-		return err
-	}
-	if err := d.Claim.AwaitFinishing(ctx); err != nil {
-		return err
-	}
-	if found, err := store.HasFile(ctx, d.Store, SuccessMarker); !found {
-		return err
-	}
-	if err := d.RemoveSuccess(ctx, d.Layout.Beside(markers...)); err != nil || !d.Stages() {
-		return err
-	}
-	return store.SyncDir(d.Folder)
-}
-
-// RemoveSuccess removes _SUCCESS for an export that may replace a scope.
-func (d Destination) RemoveSuccess(ctx context.Context, scope claim.Scope) error {
-	return d.sendMarks(ctx, scope, func(ctx context.Context) error { return d.Store.Remove(ctx, SuccessMarker) })
-}
-
-// placeMarkers writes only the missing markers, because some stores limit how often one object can
-// be written.
-func (d Destination) placeMarkers(ctx context.Context, markers []string) error {
-	exists := make([]bool, len(markers))
-	// These requests run together, because each is a round trip in every task. Change then finds the
-	// intent written.
-	var requests errgroup.Group
-	requests.Go(func() error { return d.Sender.Announce(ctx) })
-	requests.Go(func() error {
-		return store.Concurrently(len(markers), func(i int) (err error) {
-			exists[i], err = store.HasFile(ctx, d.Store, markers[i])
-			return err
-		})
-	})
-	// An attempt that has lost its lease must not mark an export that is complete by now.
-	lost := d.CheckTurn(ctx)
-	if err := cmp.Or(lost, requests.Wait()); err != nil || !slices.Contains(exists, false) {
-		return err
-	}
-	return d.sendMarks(ctx, d.Layout.Beside(markers...), func(ctx context.Context) error {
-		return store.Concurrently(len(markers), func(i int) error {
-			if exists[i] {
-				return nil
-			}
-			return store.WriteFile(ctx, d.Store, markers[i], nil, true)
-		})
-	})
-}
-
-// Complete verifies that all files are as they were written, and deletes those that an earlier table
-// or a stopped export has left in the scope that was listed. Then it removes the markers.
-func (d Destination) Complete(ctx context.Context, found Contents, files []WrittenFile) error {
-	err := store.Concurrently(len(files), func(i int) error {
-		if files[i].Name == SkippedName { // an export to other directories may have replaced it
+// publishAll publishes the partitions that an earlier try has not.
+func (p *Publication) publishAll(ctx context.Context, isPublished []bool) error {
+	isLost := make([]bool, len(p.Partitions))
+	err := store.Concurrently(len(p.Partitions), func(i int) error {
+		if isPublished[i] || slices.ContainsFunc(p.Staged[i].Files, File.isUnstaged) {
 			return nil
 		}
-		return d.verify(ctx, found, files[i])
+		err := p.publishStaged(ctx, p.Staged[i])
+		isPublished[i] = err == nil
+		if isLost[i] = errors.Is(err, fs.ErrNotExist); isLost[i] {
+			return nil
+		}
+		return err
 	})
 	if err != nil {
 		return err
 	}
-	wanted := map[string]bool{}
-	for _, f := range files {
-		wanted[f.Name] = true
-	}
-	d.NoticeForeign(ctx, found)
-	// A claim precedes its staged files, so the claims must be read after the listing.
-	live, err := d.Claim.Live(ctx)
-	if err != nil {
+	return p.eachPartition(ctx, func(ctx context.Context, i int) error {
+		if isPublished[i] {
+			return nil
+		}
+		err := p.rewrite(ctx, i, isLost[i])
+		isPublished[i] = err == nil
 		return err
-	}
-	stale := slices.DeleteFunc(slices.Concat(found.Parts, found.hidden), func(name string) bool {
-		return wanted[name] || live[ownerOf(name)]
 	})
-	if err := d.Mark(ctx, stale...); err != nil {
-		return err
-	}
-	markers := slices.Concat(found.markers, markersOf(stale))
-	dirs := d.Layout.Beside(markers...).Dirs
-	if err := d.remove(ctx, stale, dirs); err != nil {
-		return err
-	}
-	return d.remove(ctx, markers, dirs)
 }
 
-// missing returns the error for a file that the export has written, and no longer finds.
-func (d Destination) missing(name string) error {
-	return fmt.Errorf("files in %s are missing or changed, such as %q: "+
-		"all workers have to share this folder, and no other job may write there", d.Folder, name)
-}
-
-// remove deletes files. Then it keeps a power failure from undoing the changes in dirs.
-func (d Destination) remove(ctx context.Context, names, dirs []string) error {
-	err := store.Concurrently(len(names), func(i int) error {
-		return d.Change(ctx, names[i], func() error { return d.Store.Remove(ctx, names[i]) })
-	})
-	if err != nil || !d.Stages() {
-		return err
-	}
-	return store.Concurrently(len(dirs), func(i int) error { return store.SyncDir(store.PathIn(d.Folder, dirs[i])) })
-}
-
-// CheckMarkers fails if an export has begun to replace any of the files, and has not finished.
-func CheckMarkers(ctx context.Context, parts []string) error {
-	markers := markersOf(parts)
-	return store.Concurrently(len(markers), func(i int) error {
-		where, name := store.SplitAddress(markers[i])
-		blobs, err := store.Open(where)
+// rewrite publishes a partition from the table. That one of its files is lost may mean that an earlier
+// request has published it, but a part of the same size could as well be another export's.
+func (p *Publication) rewrite(ctx context.Context, i int, isLost bool) error {
+	if isLost {
+		staged, err := p.Stage(ctx, p.Partitions[i])
 		if err != nil {
 			return err
 		}
-		if found, err := store.HasFile(ctx, blobs, name); !found {
-			return err
-		}
-		dir, base := path.Split(markers[i])
-		return sdk.Permanent(fmt.Errorf("an export to %s is running or has failed, so old and new rows may be mixed: "+
-			"wait for it or run it again, or delete every %s to read the files as they are", dir, base))
-	})
+		p.Staged[i] = staged
+	}
+	// Any export that takes the turn after this check finds the staged files, and discards them.
+	if err := p.Claim.Check(ctx); err != nil {
+		return err
+	}
+	files := p.Staged[i].Files
+	if err := p.publishStaged(ctx, p.Staged[i]); err != nil || !slices.ContainsFunc(files, File.isUnstaged) {
+		return err
+	}
+	return p.Partitions[i].use(ctx, func(content Content) error { return p.writeInPlace(ctx, files, content) })
 }

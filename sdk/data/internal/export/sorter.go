@@ -20,6 +20,8 @@ type Sorter struct {
 	// numbers gives the directories short keys. Their names tend to differ only at the end.
 	numbers  map[string]uint32
 	key, row []byte
+	file     *spill.File
+	sorted   *spill.Merger
 }
 
 // NewSorter returns an empty sorter, which the caller must free.
@@ -29,6 +31,12 @@ func NewSorter() *Sorter {
 
 // Free releases the sorter's memory and files.
 func (s *Sorter) Free() {
+	if s.sorted != nil {
+		s.sorted.Close()
+	}
+	if s.file != nil {
+		s.file.Remove()
+	}
 	s.buffer.Free()
 	s.memory.Release()
 }
@@ -56,39 +64,30 @@ func appendBytes(to []byte, v unsafe.Pointer) ([]byte, error) {
 	return append(to, *(*[]byte)(v)...), nil
 }
 
-// Each calls write for each directory. write must consume all rows, or fail.
-func (s *Sorter) Each(write func(dir string, rows iter.Seq2[*spill.Cursor, error]) error) error {
-	file, err := spill.NewFile(func(w *spill.Writer) error { return s.buffer.Finish(w, spill.CopyRecords) })
+// Sort must be called after the last Add, and before Rows.
+func (s *Sorter) Sort() (err error) {
+	s.file, err = spill.NewFile(func(w *spill.Writer) error { return s.buffer.Finish(w, spill.CopyRecords) })
 	if err != nil {
 		return err
 	}
-	defer file.Remove()
 	s.memory.Release()
-	cursor, err := file.Cursor(0)
+	cursor, err := s.file.Cursor(0)
 	if err != nil {
 		return err
 	}
-	sorted := spill.NewMerger([]*spill.Cursor{cursor})
-	defer sorted.Close()
-	if err := sorted.NextBucket(); err != nil {
-		return err
-	}
-	for n, dir := range s.Directories {
-		if err := write(dir, rowsOf(sorted, uint32(n))); err != nil {
-			return err
-		}
-	}
-	return nil
+	s.sorted = spill.NewMerger([]*spill.Cursor{cursor})
+	return s.sorted.NextBucket()
 }
 
-// rowsOf yields the merger's rows for as long as they belong to directory n.
-func rowsOf(sorted *spill.Merger, n uint32) iter.Seq2[*spill.Cursor, error] {
+// Rows yields the rows of Directories[n]. Each call must have a greater n than the one before.
+func (s *Sorter) Rows(n int) iter.Seq2[*spill.Cursor, error] {
 	return func(yield func(*spill.Cursor, error) bool) {
-		for c := sorted.First(); c != nil && binary.BigEndian.Uint32(c.Key) == n; c = sorted.First() {
-			if !yield(c, nil) {
+		for c := s.sorted.First(); c != nil; c = s.sorted.First() {
+			at := int(binary.BigEndian.Uint32(c.Key))
+			if at > n || (at == n && !yield(c, nil)) {
 				return
 			}
-			if err := sorted.Next(); err != nil {
+			if err := s.sorted.Next(); err != nil {
 				yield(nil, err)
 				return
 			}

@@ -4,34 +4,21 @@ import (
 	"context"
 	"fmt"
 	"path"
-	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
-// Succeed ends the export, and writes _SUCCESS unless another export has left a marker. If several
+// succeed ends the export, and writes _SUCCESS unless another export has left a marker. If several
 // exports end together, the last one to remove its markers finds none, and writes _SUCCESS.
-//
-// Under release 0.6, a failed export in another layout did not withhold _SUCCESS, which was right
-// for the readers of this layout. So unless this export is stated, a marker of another layout
-// causes only a notice.
-func (d Destination) Succeed(ctx context.Context, hasDirectories bool) error {
-	isComplete := func(ctx context.Context) (bool, error) { return d.isComplete(ctx, hasDirectories) }
-	if err := d.Sender.Announce(ctx); err != nil {
-		return err
-	}
+func (d Destination) succeed(ctx context.Context) error {
 	return d.Claim.Finish(ctx, func() error {
-		if complete, err := isComplete(ctx); !complete {
+		if complete, err := d.isComplete(ctx); !complete {
 			return err
 		}
-		err := d.Sender.Send(func() error {
-			return store.WriteFile(store.WithRecheck(ctx, isComplete), d.Store, SuccessMarker, nil, true)
-		})
-		if err != nil {
+		if err := store.WriteFile(store.WithRecheck(ctx, d.isComplete), d.Store, SuccessMarker, nil, true); err != nil {
 			return err
 		}
 		// Without the record, a late attempt marks the output as damaged, which is safe.
@@ -43,48 +30,30 @@ func (d Destination) Succeed(ctx context.Context, hasDirectories bool) error {
 }
 
 // isComplete reports whether no marker withholds _SUCCESS.
-func (d Destination) isComplete(ctx context.Context, hasDirectories bool) (bool, error) {
-	files := d.Store.List(ctx, mapreduce.TempPrefix)
-	if hasDirectories {
-		files = d.dataSet(ctx)
-	}
-	others := map[string]string{} // a marker of each other layout
-	for e, err := range files {
+func (d Destination) isComplete(ctx context.Context) (bool, error) {
+	for e, err := range d.dataSet(ctx) {
 		if err != nil {
 			return false, err
 		}
-		if !isMarker(e.Name) {
-			continue
-		}
-		extension := HiddenExtension(e.Name)
-		if d.Stated || d.Layout.Replaces(extension) {
-			_, err := d.noticeMarker(ctx, e.Name, "_SUCCESS is not written, because")
-			return false, err
-		}
-		others[extension] = e.Name
-	}
-	for _, marker := range others {
-		if noticed, err := d.noticeMarker(ctx, marker, "_SUCCESS covers only this layout, because"); !noticed {
-			return false, err
+		if dir, _ := path.Split(e.Name); isMarker(e.Name) && d.hasColumns(dir) {
+			return false, d.noticeMarker(ctx, e.Name)
 		}
 	}
 	return true, nil
 }
 
-// noticeMarker adds a notice that another export's marker has the given consequence. It adds none
-// if the marker is gone, or if that export is still publishing and will write _SUCCESS itself.
-func (d Destination) noticeMarker(ctx context.Context, marker, consequence string) (noticed bool, _ error) {
-	layout := Layout(strings.TrimPrefix(HiddenExtension(marker), "."))
-	if publishing, err := d.Claim.IsPublishing(ctx, layout.Beside(marker)); publishing || err != nil {
-		return false, err
+// noticeMarker reports another export's marker, unless that export will write _SUCCESS itself.
+func (d Destination) noticeMarker(ctx context.Context, marker string) error {
+	if publishing, err := d.Claim.IsPublishing(ctx, d.Layout.Beside(marker)); publishing || err != nil {
+		return err
 	}
 	if found, err := store.HasFile(ctx, d.Store, marker); !found { // it has ended since
-		return false, err
+		return err
 	}
-	const text = "%s an export of %s to %s is running or has failed"
+	const text = "_SUCCESS is not written, because an export to %s is running or has failed"
 	dir, _ := path.Split(marker)
-	fieldloss.In(ctx).At("output").Add(fmt.Sprintf(text, consequence, layout, store.PathIn(d.Folder, dir)), 0)
-	return true, nil
+	fieldloss.In(ctx).At("output").Add(fmt.Sprintf(text, store.PathIn(d.Folder, dir)), 0)
+	return nil
 }
 
 // isOwnSuccess reports whether this job's export has finished, and none has begun since. A worker
@@ -97,8 +66,8 @@ func (d Destination) isOwnSuccess(ctx context.Context) bool {
 
 // lastSuccess returns the history, and when _SUCCESS was written. ok is false if one is missing.
 func (d Destination) lastSuccess(ctx context.Context) (_ claim.History, written time.Time, ok bool) {
-	history, ok := d.history()
-	if !ok || !d.Claim.Owner.IsJob() {
+	history, err := d.history()
+	if err != nil || !d.Claim.Owner.IsJob() {
 		return history, written, false
 	}
 	for e, err := range d.Store.List(ctx, SuccessMarker) {

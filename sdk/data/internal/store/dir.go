@@ -88,14 +88,6 @@ func (w *syncingWriter) Write(b []byte) (int, error) {
 	return w.Writer.Write(b)
 }
 
-// Upload implements Uploader.
-func (w *syncingWriter) Upload() error {
-	if err := w.syncs.Wait(); err != nil {
-		return err
-	}
-	return w.sync()
-}
-
 // Commit fails if any sync has, because the system reports a lost write only once.
 func (w *syncingWriter) Commit(durable bool) error {
 	if err := w.syncs.Wait(); err != nil {

@@ -38,18 +38,6 @@ type Writer interface {
 	Abort()
 }
 
-// Uploader is a Writer that can do the slow part of Commit in advance.
-type Uploader interface {
-	// Upload stores the content, which stays invisible. Only Commit or Abort may follow.
-	Upload() error
-}
-
-// Tagger is a Writer of a ConditionalStore.
-type Tagger interface {
-	// ETag returns that of the committed file, or "" if the store has not told it.
-	ETag() string
-}
-
 // Entry is a file in a listing.
 type Entry struct {
 	Name    string
