@@ -143,3 +143,13 @@ func TestWritten_NamesTheMachineOfLocalFiles(t *testing.T) {
 		t.Errorf("the files are %+v", files)
 	}
 }
+
+func TestAwait_FailsIfTheOutputIsOnAnotherMachine(t *testing.T) {
+	remote := sdk.NewTask("remote", func(_ context.Context, path string) ([]data.File, error) {
+		return []data.File{{Path: path, Machine: "another-machine"}}, nil
+	})
+	shared := texts(t, map[string]string{"part-00000.csv": ""})
+	sdktest.Run(t, remote, shared+"/part-00000.csv")
+	_, err := sdktest.Try(t, remote, t.TempDir()+"/part-00000.csv")
+	wantError(t, err, "is on the disk of another-machine")
+}

@@ -44,32 +44,21 @@ func TestCopySlow_OvertakesAHungReducer(t *testing.T) {
 type laggingStore struct {
 	data.Store
 	armed *atomic.Bool
-	// inCommit delays the request that publishes the part, and not the transfer of its content.
-	inCommit bool
 }
 
 // laggingWriter keeps its content in memory, where no export can clean it up.
 type laggingWriter struct {
 	bytes.Buffer
-	store    data.Store
-	name     string
-	inCommit bool
-	lag      time.Duration
+	store data.Store
+	name  string
+	lag   time.Duration
 }
 
 func (s laggingStore) Create(ctx context.Context, name string) (data.Writer, error) {
 	if path.Base(name) == "part-00003.txt" && s.armed.Swap(false) {
-		return &laggingWriter{store: s.Store, name: name, inCommit: s.inCommit, lag: slowness}, nil
+		return &laggingWriter{store: s.Store, name: name, lag: slowness}, nil
 	}
 	return s.Store.Create(ctx, name)
-}
-
-func (w *laggingWriter) Upload() error {
-	if !w.inCommit {
-		time.Sleep(w.lag)
-		w.lag = 0
-	}
-	return nil
 }
 
 func (w *laggingWriter) Commit(durable bool) error {
@@ -79,46 +68,39 @@ func (w *laggingWriter) Commit(durable bool) error {
 
 func (*laggingWriter) Abort() {}
 
-func TestCopySlow_LoserOfAnExportChangesNothing(t *testing.T) {
-	copied := data.Map("copied", func(_ context.Context, text string, emit func(edition)) error {
-		emit(edition{1, text})
-		return nil
-	}, sdk.CopySlow())
-	flat := copied.Written(data.AsLines)
-	byDay := copied.WrittenRows(data.AsLines, "day")
-	replaced := copied.ReplacedRows(data.AsLines, "day")
-	forms := map[string]func(site, data.Route[string]) exportJob{
-		"Written":     func(s site, in data.Route[string]) exportJob { return startExport(s, flat, in) },
-		"WrittenRows": func(s site, in data.Route[string]) exportJob { return startExport(s, byDay, in) },
-		"ReplacedRows": func(s site, in data.Route[string]) exportJob {
-			return startExport(s, replaced, in.Replacing("1"))
-		},
+// slowCell is slow to encode once.
+type slowCell string
+
+var isCellSlow atomic.Bool
+
+func (c slowCell) MarshalText() ([]byte, error) {
+	if c == "old-last" && isCellSlow.Swap(false) {
+		time.Sleep(slowness)
 	}
+	return []byte(c[:3]), nil
+}
+
+func TestCopySlow_LoserOfAnExportChangesNothing(t *testing.T) {
+	written := data.Map("copied", func(_ context.Context, text string, emit func(slowCell)) error {
+		emit(slowCell(text))
+		return nil
+	}, sdk.CopySlow()).WrittenRows(data.AsLines)
 	onSite(t, func(s site) {
-		for form, export := range forms {
-			for _, inCommit := range []bool{false, true} {
-				dir := s.TempDir()
-				var armed atomic.Bool
-				armed.Store(true)
-				data.Register("lagging", func(address string) (data.Store, error) {
-					inner, err := data.Open(dir + strings.TrimPrefix(address, "lagging://bucket"))
-					return laggingStore{inner, &armed, inCommit}, err
-				})
-				const out = "lagging://bucket/out"
-				began := time.Now()
-				s.must(s.outcome(export(s, data.List("old", "old", "old", "old").To(out))))
-				if overtaken := time.Since(began) < slowness; overtaken == inCommit || armed.Load() {
-					s.Errorf("%s, slow in its commit: %v, took %v", form, inCommit, time.Since(began))
-				}
-				s.must(s.outcome(export(s, data.List("new", "new", "new", "new").To(out))))
-				time.Sleep(slowness)
-				got := s.editionIn(out)
-				if files := filesBelow(s.T, dir); got != "0 old, 4 new" || len(files) != 5 {
-					s.Errorf("%s, slow in its commit: %v, left %s in %q", form, inCommit, got, files)
-				}
+		for out, dir := range destinations(s.T, nil) {
+			isCellSlow.Store(true)
+			began := time.Now()
+			finished(s, written, data.List("old", "old", "old", "old-last").To(out))
+			if took := time.Since(began); took >= slowness || isCellSlow.Load() {
+				s.Errorf("no copy has overtaken the slow task in %v", took)
+			}
+			finished(s, written, data.List("new", "new", "new", "new").To(out))
+			time.Sleep(slowness)
+			got := s.editionIn(out)
+			if files := filesBelow(s.T, dir); got != "0 old, 4 new" || len(files) != 5 {
+				s.Errorf("the exports have left %s in %q", got, files)
 			}
 		}
-	}, flat, byDay, replaced)
+	}, written)
 }
 
 // cutOffStore is a bucket that calls cutOff when the first part is created, and afterward rechecks
@@ -169,16 +151,17 @@ func TestExport_ForbidsADelayedChangeAfterATakeover(t *testing.T) {
 	flat := editions.Written(data.AsLines)
 	onSite(t, func(s site) {
 		_, table := finished(s, editions, data.List("new"))
+		dir := s.TempDir()
 		var happened atomic.Bool
 		bucket := cutOffStore{allowed: make(chan bool, 1), cutOff: func() bool {
-			if happened.Swap(true) {
+			if happened.Swap(true) || dropClaims(dir) != nil {
 				return false
 			}
 			_, err := table.Write(s.Context(), "cutoff://out", data.AsLines)
 			return err == nil
 		}}
 		var err error
-		bucket.Store, err = data.Open(s.TempDir())
+		bucket.Store, err = data.Open(dir)
 		s.must(err)
 		data.Register("cutoff", func(string) (data.Store, error) { return bucket, nil })
 		wantError(s.T, s.outcome(startExport(s, flat, data.List("old").To("cutoff://out"))), "has taken over")
@@ -197,7 +180,7 @@ func TestExport_LateCommitMarksOnlyALaterOutput(t *testing.T) {
 			armed.Store(true)
 			data.Register("lagging", func(address string) (data.Store, error) {
 				inner, err := data.Open(dir + strings.TrimPrefix(address, "lagging://bucket"))
-				return laggingStore{inner, &armed, true}, err
+				return laggingStore{inner, &armed}, err
 			})
 			const out = "lagging://bucket/out"
 			next := data.List("new", "new", "new", "new")

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -84,51 +83,44 @@ func TestExport_ThatStopsAtAnyChangeIsNeverReadAsAMixture(t *testing.T) {
 	onSite(t, func(s site) {
 		_, old := finished(s, editions, data.List("old", "old", "old"))
 		_, next := finished(s, editions, data.List("new", "new"))
-		for _, by := range testrun.Sized([][]string{nil}, [][]string{nil, {"Day"}}) {
-			var left atomic.Int64
-			out := watchStore(s.TempDir(), func(operation, _ string) error {
-				if operation == "change" && left.Add(-1) < 0 {
-					return errors.New("the store is down")
-				}
-				return nil
-			})
-			seen := map[string]bool{}
-			for changes, done := int64(0), false; !done; changes++ {
-				left.Store(1000)
-				_, err := old.WriteRows(s.Context(), out, data.AsLines, by...)
-				s.must(err)
-				left.Store(changes)
-				_, err = next.WriteRows(s.Context(), out, data.AsLines, by...)
-				done = err == nil
-				seen[s.editionIn(out)] = true
+		var left atomic.Int64
+		out := watchStore(s.TempDir(), func(operation, _ string) error {
+			if operation == "change" && left.Add(-1) < 0 {
+				return errors.New("the store is down")
 			}
-			if !maps.Equal(seen, map[string]bool{"6 old, 0 new": true, "marked": true, "0 old, 4 new": true}) {
-				s.Errorf("by %q: the readers got %v", by, seen)
-			}
+			return nil
+		})
+		seen := map[string]bool{}
+		for changes, done := int64(0), false; !done; changes++ {
+			left.Store(1000)
+			_, err := old.WriteRows(s.Context(), out, data.AsLines)
+			s.must(err)
+			left.Store(changes)
+			_, err = next.WriteRows(s.Context(), out, data.AsLines)
+			done = err == nil
+			seen[s.editionIn(out)] = true
+		}
+		if !maps.Equal(seen, map[string]bool{"6 old, 0 new": true, "marked": true, "0 old, 4 new": true}) {
+			s.Errorf("the readers got %v", seen)
 		}
 	}, editions)
 }
 
-func TestExport_ThatFailsInADirectoryKeepsTheOldRows(t *testing.T) {
-	flat, byDay := editions.Written(data.AsLines), editions.WrittenRows(data.AsLines, "day")
+func TestExport_ThatFailsKeepsThePreviousOne(t *testing.T) {
 	onSite(t, func(s site) {
-		for export, files := range map[*sdk.Workflow[data.Route[string], []data.File]]int{flat: 1, byDay: 2} {
-			out := s.TempDir()
-			finished(s, export, data.List("old", "old").To(out))
-			job, err := export.Submit(s.Context(), s.client, data.List("new", "new", "two\nlines").To(out))
-			s.must(err)
-			_, err = job.Await(s.Context())
-			wantError(s.T, err, "/part-00002.txt: ")
-			_, err = os.Stat(out + "/_SUCCESS")
-			if got := s.editionIn(out); got != "4 old, 0 new" || err == nil {
-				s.Errorf("%s: read %s, and _SUCCESS: %v", export.Name(), got, err)
-			}
-			finished(s, export, data.List("new").To(out))
-			if got, left := s.editionIn(out), filesBelow(s.T, out); got != "0 old, 2 new" || len(left) != files+1 {
-				s.Errorf("%s: read %s from %q", export.Name(), got, left)
+		for _, start := range exportForms {
+			for out, dir := range destinations(s.T, nil) {
+				s.must(s.outcome(start(s, out, "old")))
+				wantError(s.T, s.outcome(start(s, out, "two\nlines")), "it has a line ending")
+				settle()
+				s.wantExport(dir, "old")
+				s.must(s.outcome(start(s, out, "new")))
+				if left := filesBelow(s.T, dir); len(left) != 3 {
+					s.Errorf("the exports have left %q", left)
+				}
 			}
 		}
-	}, flat, byDay)
+	}, flatSales, replacedSales)
 }
 
 func TestSource_ListsAgainIfAnExportEndsMeanwhile(t *testing.T) {
@@ -164,7 +156,7 @@ func TestSource_SkipsTheBadRecordsOfAnExport(t *testing.T) {
 	copied := data.Map("copy", func(_ context.Context, r row, emit func(row)) error { emit(r); return nil })
 	in := data.CSV[row](texts(t, map[string]string{"a": "day,n\n1,2\n1,x\n"})).SkipBad(data.BadRecords{Max: 1})
 	out := t.TempDir()
-	files := sdktest.Run(t, copied.WrittenRows(data.AsJSONLines, "day"), in.To(out))
+	files := sdktest.Run(t, copied.ReplacedRows(data.AsJSONLines, "day"), in.To(out).Replacing("1"))
 	got := read(t, data.JSONLines[row](out))
 	if files[0].Path != out+"/day=1/part-00000.jsonl" {
 		t.Errorf("the directory is not spelled like the argument: %s", files[0].Path)

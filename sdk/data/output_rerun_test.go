@@ -73,86 +73,62 @@ func TestExport_RetryReplacesNoLaterExportOutsideItsHistory(t *testing.T) {
 		dir := s.TempDir()
 		out := clockedBucket(dir, 0)
 		write := func() {
-			_, err := table.WriteRows(s.Context(), out, data.AsLines, "day", "region")
+			_, err := table.Write(s.Context(), out, data.AsLines)
 			s.must(err)
 		}
 		write()
-		s.must(s.retried(s.failedExport(g, "begin", "WrittenRows", out)))
+		s.must(s.retried(s.failedExport(g, "end", "Written", out)))
 
-		job := s.failedExport(g, "begin", "WrittenRows", out)
+		job := s.failedExport(g, "end", "Written", out)
 		write()
 		wantError(s.T, s.retried(job), "a later export")
 		s.wantExport(dir, "direct")
 
-		earlier := s.failedExport(g, "begin", "ReplacedRows", out)
-		job = s.failedExport(g, "begin", "ReplacedRows", out)
+		earlier := s.failedExport(g, "end", "Written", out)
+		job = s.failedExport(g, "end", "Written", out)
 		s.must(s.retried(earlier))
 		s.must(s.retried(job)) // its parts are newer than this job, but its rows are not
 
-		job = s.failedExport(g, "begin", "ReplacedRows", out)
+		job = s.failedExport(g, "end", "Written", out)
 		store(s.T)
-		s.must(s.outcome(exportForms["ReplacedRows"](s, out, "other store")))
+		s.must(s.outcome(exportForms["Written"](s, out, "other store")))
 		wantError(s.T, s.retried(job), "a later export")
 		s.wantExport(dir, "other store")
 	})
 }
 
-func TestExport_RetryNoticesThatItCannotCompareTimes(t *testing.T) {
+func TestExport_RetryFailsIfItCannotCompareTimes(t *testing.T) {
 	onSite(t, func(s site) {
 		g := s.gatedWorker()
-		var logged func() string
-		s.client, logged = loggingClient(s.T, s.cluster)
 		out := texts(s.T, map[string]string{"part-00000.txt": "dated by the real clock"})
-		s.must(s.retried(s.failedExport(g, "begin", "Written", out)))
-		s.wantText(logged(), "the destination's clock")
+		wantError(s.T, s.retried(s.failedExport(g, "end", "Written", out)), "the destination's clock")
 	})
 }
 
-func TestExport_RetryNoticesALaterExportUnderASlowClock(t *testing.T) {
+func TestExport_RetrySparesALaterExportUnderASlowClock(t *testing.T) {
 	onSite(t, func(s site) {
 		g := s.gatedWorker()
-		var logged func() string
-		s.client, logged = loggingClient(s.T, s.cluster)
 		_, table := finished(s, regionSales, salesOf(1, "direct"))
 		out := clockedBucket(s.TempDir(), 40*time.Second)
-		job := s.failedExport(g, "begin", "WrittenRows", out)
-		_, err := table.WriteRows(s.Context(), out, data.AsLines, "day", "region")
+		job := s.failedExport(g, "end", "Written", out)
+		_, err := table.Write(s.Context(), out, data.AsLines)
 		s.must(err)
-		s.must(s.retried(job))
-		s.wantText(logged(), "the destination's clock")
+		wantError(s.T, s.retried(job), "the destination's clock")
 	})
 }
 
-func TestWrittenRows_IsRetriedAfterAForkOfAnotherDay(t *testing.T) {
-	for _, hasHistory := range []bool{true, false} {
-		onSite(t, func(s site) {
-			if !hasHistory {
-				s.denyHistory()
-			}
-			g := s.gatedWorker()
-			for _, step := range []string{"write", "end"} {
-				dir := s.TempDir()
-				out := clockedBucket(dir, 0)
-				first := s.failedExport(g, "begin", "WrittenRows", out)
-				var failed []exportJob
-				for _, day := range []int{2, 3} {
-					start := func() exportJob { return startExport(s, salesByDay, salesOf(day, "failed").To(out)) }
-					job := g.stop("end", start)
-					g.opened <- errOutage
-					wantError(s.T, s.outcome(job), "an outage")
-					failed = append(failed, job)
-				}
-				fork, err := s.client.Fork(s.Context(), failed[1].ID(), step, repeatAll)
-				s.must(err)
-				s.must(s.outcome(salesByDay.Attach(s.client, fork)))
-				s.must(s.retried(first))
-				s.must(s.retried(failed[0]))
-				if left := filesBelow(s.T, dir); len(left) != 7 {
-					s.Errorf("got %q, want _SUCCESS and two parts for each of three days", left)
-				}
-			}
-		})
-	}
+func TestReplacedRows_IsRetriedAfterAnotherDay(t *testing.T) {
+	onSite(t, func(s site) {
+		g := s.gatedWorker()
+		dir := s.TempDir()
+		out := clockedBucket(dir, 0)
+		first := s.failedExport(g, "end", "ReplacedRows", out)
+		finished(s, replacedSales, salesOf(2, "next day").To(out).Replacing("2"))
+		s.must(s.retried(first))
+		if left := filesBelow(s.T, dir); len(left) != 5 {
+			s.Errorf("got %q, want _SUCCESS and two parts for each day", left)
+		}
+	})
 }
 
 func (s site) denyHistory() {
@@ -164,77 +140,49 @@ func (s site) denyHistory() {
 	}))
 }
 
-func TestWritten_NeedsNoPermissionForTheHistory(t *testing.T) {
+func TestWritten_FailsWithoutPermissionForTheHistory(t *testing.T) {
 	onSite(t, func(s site) {
 		s.denyHistory()
-		g := s.gatedWorker()
-		var logged func() string
-		s.client, logged = loggingClient(s.T, s.cluster)
-		out := clockedBucket(s.TempDir(), 0)
-		job := s.failedExport(g, "begin", "Written", out)
-		s.must(s.outcome(exportForms["Written"](s, out, "later")))
-		if log := logged(); strings.Contains(log, "output:") {
-			s.Errorf("Await has logged %q", log)
-		}
-		s.must(s.retried(job))
-		s.wantText(logged(), "may not read exports/")
+		s.gatedWorker()
+		out := texts(s.T, map[string]string{"_SUCCESS": "", "part-00000.txt": "old", "part-00001.txt": "old"})
+		wantError(s.T, s.outcome(exportForms["Written"](s, out, "new")), "exports/ in the data store")
+		s.wantExport(out, "old")
 		s.must(data.Sweep(s.Context(), s.client))
 	})
 }
 
-func TestExport_ForkFromWithinATurnTakesItsOwn(t *testing.T) {
+func TestExport_ForkStagesItsOwnFiles(t *testing.T) {
 	onSite(t, func(s site) {
 		g := s.gatedWorker()
-		var logged func() string
-		s.client, logged = loggingClient(s.T, s.cluster)
-		fork := func(job exportJob, step string) exportJob {
-			id, err := s.client.Fork(s.Context(), job.ID(), step, repeatAll, sdk.WithForce())
+		for _, start := range exportForms {
+			out := s.TempDir()
+			original := g.stop("end", func() exportJob { return start(s, out, "rows") })
+			fork, err := s.client.Fork(s.Context(), original.ID(), "end", repeatAll, sdk.WithForce())
 			s.must(err)
-			return flatSales.Attach(s.client, id)
-		}
-		for _, form := range []string{"Written", "WrittenRows"} {
-			dir := s.TempDir()
-			out := g.bucket(dir)
-			job := s.failedExport(g, "end", form, out)
-			s.must(s.outcome(fork(job, "end")))
-			s.wantExport(dir, "failed")
-			s.wantText(logged(), "fork from the step prepare")
-
-			other := g.stop("end", func() exportJob { return exportForms[form](s, out, "other") })
-			forked := fork(job, "write")
-			s.wantWaiting(forked)
-			s.wantText(contents(s.T, dir)["part-00000.txt"], "other")
+			s.must(s.outcome(flatSales.Attach(s.client, fork)))
+			s.wantExport(out, "rows")
+			if left := filesBelow(s.T, out); len(left) != 6 {
+				s.Errorf("got %q, want the fork's output, and the original's claim and staged files", left)
+			}
 			g.opened <- nil
-			s.must(s.outcome(other))
-			s.must(s.outcome(forked))
-			s.wantExport(dir, "failed")
-
-			forked = g.stop("end", func() exportJob { return fork(job, "write") })
-			other = exportForms[form](s, out, "other")
-			s.wantWaiting(other)
-			g.opened <- nil
-			s.must(s.outcome(forked))
-			s.must(s.outcome(other))
-			s.wantExport(dir, "other")
+			s.must(s.outcome(original))
 		}
-		job := s.failedExport(g, "end", "ReplacedRows", s.TempDir())
-		wantError(s.T, s.outcome(fork(job, "end")), "fork from the step prepare")
 	})
 }
 
-func TestExport_BesideAFailedOneInAnotherLayout(t *testing.T) {
+func TestExport_WithholdsSuccessBesideAFailedOne(t *testing.T) {
 	onSite(t, func(s site) {
 		var logged func() string
 		s.client, logged = loggingClient(s.T, s.cluster)
-		for form, dir := range map[string]string{"Written": "", "WrittenRows": "day=2/", "ReplacedRows": "day=2/"} {
-			out := texts(s.T, map[string]string{dir + ".new-part-00000.csv-00": ""})
-			s.must(s.outcome(exportForms[form](s, out, "new")))
-			s.wantText(logged(), "an export of csv to "+out)
-			if _, err := os.Stat(out + "/_SUCCESS"); os.IsNotExist(err) != (form == "ReplacedRows") {
-				s.Errorf("%s: _SUCCESS: %v", form, err)
-			}
+		out := texts(s.T, map[string]string{"day=2/region=a/.new-part-00000.txt-00": ""})
+		s.must(s.outcome(exportForms["ReplacedRows"](s, out, "new")))
+		s.wantText(logged(), "an export to "+out+"/day=2/region=a/ is running or has failed")
+		if _, err := os.Stat(out + "/_SUCCESS"); err == nil {
+			s.Error("_SUCCESS was written")
 		}
-	}, flatSales, salesByDay, replacedSales)
+		s.must(s.outcome(exportForms["ReplacingAll"](s, out, "new")))
+		s.wantExport(out, "new")
+	}, replacedSales)
 }
 
 var repeatAll = sdk.WithAnswers(sdk.Answers{Repeat: []string{"*"}})

@@ -1,6 +1,7 @@
 package data_test
 
 import (
+	"bytes"
 	stdcmp "cmp"
 	"context"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -81,28 +83,26 @@ func TestSort_ByFieldsInBothDirections(t *testing.T) {
 	printsAsWritten(t, key{"a", 1, 2.5}, 7)
 }
 
-func TestWrittenRows_ReplacesOnlyItsDirectories(t *testing.T) {
+func TestReplacedRows_EscapesTheNamesOfDirectories(t *testing.T) {
 	store(t)
 	out := texts(t, map[string]string{
 		"city=a/part-00003.csv": "old", "city=a/notes": "mine", "city=b/part-00000.csv": "old",
 	})
 	in := data.List(cityTotal{"a", 1}, cityTotal{"../é x", 2}, cityTotal{"a", 3}, cityTotal{"", 4})
-	byCity := rankedCities.WrittenRows(data.AsCSV, "city")
+	byCity := rankedCities.ReplacedRows(data.AsCSV, "city")
 	want := map[string]string{
-		"_SUCCESS": "", "city=a/notes": "mine", "city=b/part-00000.csv": "old",
+		"_SUCCESS": "", "city=a/notes": "mine",
 		"city=a/part-00000.csv":                          "total\n3\n1\n",
 		"city=%2E.%2Fé%20x/part-00000.csv":               "total\n2\n",
 		"city=__HIVE_DEFAULT_PARTITION__/part-00000.csv": "total\n4\n",
 	}
-	sdktest.Run(t, byCity, in.To(out))
+	sdktest.Run(t, byCity, in.To(out).ReplacingAll())
 	wantTree(t, out, want)
-	sdktest.Run(t, byCity, data.Source[cityTotal]{}.To(out))
-	wantTree(t, out, want)
-	_, err := sdktest.Try(t, byCity, data.CSV[cityTotal](out+"/city=a/*.csv").To(out))
+	_, err := sdktest.Try(t, byCity, data.CSV[cityTotal](out+"/city=a/*.csv").To(out).ReplacingAll())
 	wantError(t, err, "would replace the job's input")
 }
 
-func TestWriteRows_RejectsWhatNoDirectoryCanHold(t *testing.T) {
+func TestReplacedRows_RejectsWhatNoDirectoryCanHold(t *testing.T) {
 	store(t)
 	type row struct {
 		Long, Binary string
@@ -111,70 +111,54 @@ func TestWriteRows_RejectsWhatNoDirectoryCanHold(t *testing.T) {
 		Hour         time.Time
 	}
 	hour := time.Unix(3600, 0)
-	table := tableOf(t, data.Row[int, row]{Value: row{strings.Repeat("/", 90), "\xff", new(""), nil, hour}})
+	rows := data.Map("rows", func(_ context.Context, _ int, emit func(row)) error {
+		emit(row{strings.Repeat("/", 90), "\xff", new(""), nil, hour})
+		return nil
+	})
 	out := t.TempDir()
+	export := func(by string) (err error) {
+		defer func() {
+			if invalid := recover(); invalid != nil {
+				err = fmt.Errorf("%v", invalid)
+			}
+		}()
+		_, err = sdktest.Try(t, rows.ReplacedRows(data.AsCSV, strings.Fields(by)...), data.List(1).To(out).ReplacingAll())
+		return err
+	}
 	for by, want := range map[string]string{
 		"long": "at most 255 bytes", "binary": "must be UTF-8", "empty": "an empty text from nil",
 		"list": "cannot name a directory", "key": "is not one of", "long long": "is repeated",
 		"hour": "is not midnight",
 	} {
-		_, err := table.WriteRows(t.Context(), out, data.AsCSV, strings.Fields(by)...)
-		wantError(t, err, want)
+		wantError(t, export(by), want)
 	}
 	_, err := sdktest.Run(t, inOrder, data.List("a")).WriteRows(t.Context(), out, data.AsCSV)
 	wantError(t, err, "no column is left")
 	wantTree(t, out, map[string]string{})
 }
 
-func TestWriteRows_LimitsFiles(t *testing.T) {
-	store(t)
-	var rows []data.Row[int, cityTotal]
-	for i := range 21 {
-		rows = append(rows, data.Row[int, cityTotal]{Value: cityTotal{City: fmt.Sprint(i)}})
-	}
-	table, dir := tableOf(t, rows...), t.TempDir()
-	out := watchStore(dir, func(string, string) error {
-		if open, _ := filepath.Glob(dir + "/out/*/.new-part-*-[1-9]*"); len(open) > 0 {
-			return fmt.Errorf("%q are still open", open)
+func TestReplacedRows_LimitsFiles(t *testing.T) {
+	byCity := data.Map("cities", func(_ context.Context, n int, emit func(cityTotal)) error {
+		for i := range n {
+			emit(cityTotal{City: fmt.Sprint(i)})
 		}
 		return nil
-	})
-	if files, err := table.WriteRows(t.Context(), out, data.AsCSV, "city"); err != nil || len(files) != 21 {
-		t.Errorf("%d files, %v", len(files), err)
+	}).ReplacedRows(data.AsCSV, "city")
+	ofMany := func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
+		return next(ctx, bytes.Replace(input, []byte(`"of":1,`), []byte(`"of":500,`), 1))
 	}
-	for i := len(rows); i <= 400; i++ {
-		rows = append(rows, data.Row[int, cityTotal]{Value: cityTotal{City: fmt.Sprint(i)}})
-	}
-	table = tableOf(t, rows...)
-	table.Parts = append(table.Parts, make([]data.Part, 499)...)
-	_, err := table.WriteRows(t.Context(), out, data.AsCSV, "city")
-	wantError(t, err, "more than 400 directories")
-}
-
-func TestWriteRows_BesideOtherExports(t *testing.T) {
-	store(t)
-	table := sdktest.Run(t, rankedCities, data.List(cityTotal{"a", 1}))
-	for dir, by := range map[string][]string{
-		"": {"city"}, "day=1/": {"city"}, "city=b/day=1/": {"city"}, "City=a/": {"city"}, "city=a/": nil,
-	} {
-		old := map[string]string{"_SUCCESS": "", dir + "part-00000.csv": "old"}
-		out := texts(t, old)
-		_, err := table.WriteRows(t.Context(), out, data.AsCSV, by...)
-		wantError(t, err, "other directory columns")
-		wantTree(t, out, old)
-	}
-	out := texts(t, map[string]string{"city=b/.new-part-00000.csv-00": ""})
-	if _, err := table.WriteRows(t.Context(), out, data.AsCSV, "city"); err != nil {
-		t.Fatal(err)
-	}
-	wantTree(t, out, map[string]string{"city=b/.new-part-00000.csv-00": "", "city=a/part-00000.csv": "total\n1\n"})
-	written := rankedCities.Written(data.AsCSV)
 	onSite(t, func(s site) {
-		var logged func() string
-		s.client, logged = loggingClient(s.T, s.cluster)
-		finished(s, written, data.List(cityTotal{"a", 1}).To(out))
-		if log := logged(); !strings.Contains(log, "other directory columns") {
-			s.Errorf("Await has logged %q", log)
+		s.startWorker(sdk.WorkerConfig{Interceptors: []sdk.Interceptor{ofMany}}, byCity)
+		dir := s.TempDir()
+		out := watchStore(dir, func(string, string) error {
+			if open, _ := filepath.Glob(dir + "/out/*/.new-part-*-[1-9]*"); len(open) > 0 {
+				return fmt.Errorf("%q are still open", open)
+			}
+			return nil
+		})
+		if _, files := finished(s, byCity, data.List(21).To(out).ReplacingAll()); len(files) != 21 {
+			s.Errorf("got %d files, want 21", len(files))
 		}
-	}, written)
+		wantError(s.T, s.outcome(startExport(s, byCity, data.List(401).To(out).ReplacingAll())), "more than 400 directories")
+	})
 }

@@ -185,7 +185,7 @@ func (o *output) stage(ctx context.Context, p partition) (export.Staged, error) 
 	if err = d.Claim.Stage(ctx); err == nil { // a retry or a fork may have no claim
 		staged, err = d.Stage(ctx, o.contentOf(p))
 	}
-	if err != nil && export.IsFinal(ctx, err) {
+	if err != nil && claim.IsFinal(ctx, err) {
 		d.DiscardStaging(ctx, o.layout.Below(p.Stated))
 	}
 	return staged, err

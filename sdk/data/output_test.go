@@ -58,7 +58,7 @@ func TestWrite_InEachLayout(t *testing.T) {
 	})
 	table, out := sdktest.Run(t, sales, data.List(7, -1)), t.TempDir()
 	for _, layout := range []data.Layout{data.AsLines, data.AsCSV, data.AsJSONLines} {
-		if _, err := table.Write(t.Context(), out, layout); err != nil {
+		if _, err := table.Write(t.Context(), filepath.Join(out, string(layout)), layout); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -78,7 +78,7 @@ func TestWrite_InEachLayout(t *testing.T) {
 	}
 }
 
-func TestWrite_ThatFailsLeavesNoHalfFileAndNoSignOfSuccess(t *testing.T) {
+func TestWrite_ThatFailsLeavesThePreviousExport(t *testing.T) {
 	store(t)
 	table, out := sdktest.Run(t, inOrder, data.List("", "a\nb")), t.TempDir()
 	if _, err := table.Write(t.Context(), out, data.AsCSV); err != nil {
@@ -89,7 +89,7 @@ func TestWrite_ThatFailsLeavesNoHalfFileAndNoSignOfSuccess(t *testing.T) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
-	if diff := cmp.Diff(map[string]string{"part-00000.csv": "key\n\"\"\n\"a\nb\"\n"}, contents(t, out)); diff != "" {
+	if diff := cmp.Diff(map[string]string{"_SUCCESS": "", "part-00000.csv": "key\n\"\"\n\"a\nb\"\n"}, contents(t, out)); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -118,18 +118,6 @@ func TestWritten_OfNothingIsAHeader(t *testing.T) {
 	if diff := cmp.Diff(map[string]string{"_SUCCESS": "", "part-00000.csv": "key,value\n"}, contents(t, out)); diff != "" {
 		t.Error(diff)
 	}
-}
-
-func TestWritten_ToAFolderThatWorkersDoNotShareFails(t *testing.T) {
-	out, written := t.TempDir(), words.Written(data.AsCSV)
-	onSite(t, func(s site) {
-		s.startWorker(before("words.csv.end", func() { _ = os.Remove(out + "/part-00000.csv") }), written)
-		job, err := written.Submit(s.Context(), s.client, data.List("a").To(out), sdk.NoRetry())
-		s.must(err)
-		if _, err := job.Await(s.Context()); err == nil || !strings.Contains(err.Error(), "have to share this folder") {
-			s.Errorf("the job ended with %v", err)
-		}
-	})
 }
 
 func TestPartitions_AreAsManyAsWereAskedFor(t *testing.T) {

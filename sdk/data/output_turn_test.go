@@ -19,7 +19,6 @@ import (
 
 var (
 	flatSales   = regionSales.Written(data.AsLines)
-	salesByDay  = regionSales.WrittenRows(data.AsLines, "day", "region")
 	calledSales = durable.Define("called",
 		func(ctx context.Context, in data.Replacement[regionSale]) ([]data.File, error) {
 			return durable.Call(ctx, replacedSales, in)
@@ -36,8 +35,8 @@ var exportForms = map[string]func(s site, out, text string) exportJob{
 	"Written": func(s site, out, text string) exportJob {
 		return startExport(s, flatSales, salesOf(1, text).To(out))
 	},
-	"WrittenRows": func(s site, out, text string) exportJob {
-		return startExport(s, salesByDay, salesOf(1, text).To(out))
+	"ReplacingAll": func(s site, out, text string) exportJob {
+		return startExport(s, replacedSales, salesOf(1, text).To(out).ReplacingAll())
 	},
 	"ReplacedRows": func(s site, out, text string) exportJob {
 		return startExport(s, replacedSales, salesOf(1, text).To(out).Replacing("1"))
@@ -74,7 +73,7 @@ func (g *gate) bucket(dir string) string {
 	return watchStore(dir, func(operation, name string) error { return g.pass(operation + " " + path.Base(name)) })
 }
 
-// gatedWorker has points such as "write" and "after write".
+// gatedWorker has points such as "stage" and "after stage".
 func (s site) gatedWorker(inner ...sdk.Interceptor) *gate {
 	g := newGate()
 	stops := func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
@@ -89,7 +88,7 @@ func (s site) gatedWorker(inner ...sdk.Interceptor) *gate {
 		return result, g.pass("after " + step)
 	}
 	s.startWorker(sdk.WorkerConfig{Slots: 8, Interceptors: append([]sdk.Interceptor{stops}, inner...)},
-		flatSales, salesByDay, replacedSales, calledSales, regionSales)
+		flatSales, replacedSales, calledSales, regionSales)
 	return g
 }
 
@@ -116,6 +115,9 @@ func (s site) wantExport(dir, text string) {
 	}
 }
 
+// publishing is a point in a bucket at which an export has its turn, and has begun to change parts.
+const publishing = "change part-00001.txt"
+
 var errOutage = sdk.Permanent(errors.New("an outage"))
 
 func TestExports_TakeTurns(t *testing.T) {
@@ -126,7 +128,7 @@ func TestExports_TakeTurns(t *testing.T) {
 		for _, start := range exportForms {
 			dir := s.TempDir()
 			out := g.bucket(dir)
-			first := g.stop("write", func() exportJob { return start(s, out, "1st") })
+			first := g.stop(publishing, func() exportJob { return start(s, out, "1st") })
 			second := start(other, out, "2nd")
 			other.wantWaiting(second)
 			third := start(s, out, "3rd")
@@ -144,19 +146,16 @@ func TestExports_TakeTurns(t *testing.T) {
 func TestExports_OfOtherDaysDoNotWait(t *testing.T) {
 	onSite(t, func(s site) {
 		g := s.gatedWorker()
-		for _, form := range []string{"WrittenRows", "ReplacedRows"} {
-			dir := s.TempDir()
-			out := g.bucket(dir)
-			first := g.stop("after begin", func() exportJob { return exportForms[form](s, out, "one") })
-			finished(s, salesByDay, salesOf(10, "ten").To(out))
-			s.wantExport(dir, "ten")
-			g.stop("end", func() exportJob { g.opened <- nil; return first })
-			if _, err := os.Stat(dir + "/out/_SUCCESS"); err == nil {
-				s.Errorf("%s has published under another export's _SUCCESS", form)
-			}
-			g.opened <- nil
-			s.must(s.outcome(first))
+		dir := s.TempDir()
+		out := g.bucket(dir)
+		first := g.stop(publishing, func() exportJob { return exportForms["ReplacedRows"](s, out, "one") })
+		finished(s, replacedSales, salesOf(10, "ten").To(out).Replacing("10"))
+		if _, err := os.Stat(dir + "/out/_SUCCESS"); err == nil {
+			s.Error("_SUCCESS stands beside an unfinished export")
 		}
+		g.opened <- nil
+		s.must(s.outcome(first))
+		s.wantExport(dir, "ten")
 	})
 }
 
@@ -176,17 +175,38 @@ func TestExport_WaitsForOneThatIsAboutToWriteSuccess(t *testing.T) {
 	})
 }
 
-func TestExport_ThatIsCanceledBlocksOnlyUntilItHasStopped(t *testing.T) {
+func TestExport_ThatIsCanceledChangesNothingOrFinishes(t *testing.T) {
 	onSite(t, func(s site) {
 		g := s.gatedWorker()
-		out := s.TempDir()
-		first := g.stop("write", func() exportJob { return exportForms["ReplacedRows"](s, out, "1st") })
+		dir := s.TempDir()
+		out := g.bucket(dir)
+		s.must(s.outcome(exportForms["Written"](s, out, "old")))
+		for _, c := range [][2]string{{"after stage", "old"}, {"end", "old"}, {publishing, "new"}} {
+			job := g.stop(c[0], func() exportJob { return exportForms["Written"](s, out, "new") })
+			s.must(job.Cancel(s.Context(), "a mistake"))
+			settle()
+			g.opened <- nil
+			settle()
+			s.wantExport(dir, c[1])
+		}
+		if left := filesBelow(s.T, dir); len(left) != 3 {
+			s.Errorf("the exports have left %q", left)
+		}
+	})
+}
+
+func TestExport_ThatIsCanceledBlocksOnlyUntilItHasFinished(t *testing.T) {
+	onSite(t, func(s site) {
+		g := s.gatedWorker()
+		dir := s.TempDir()
+		out := g.bucket(dir)
+		first := g.stop(publishing, func() exportJob { return exportForms["ReplacedRows"](s, out, "1st") })
 		s.must(first.Cancel(s.Context(), "a mistake"))
-		second := exportForms["WrittenRows"](s, out, "2nd")
+		second := exportForms["ReplacingAll"](s, out, "2nd")
 		s.wantWaiting(second)
 		g.opened <- nil
 		s.must(s.outcome(second))
-		s.wantExport(out, "2nd")
+		s.wantExport(dir, "2nd")
 	})
 }
 
@@ -211,7 +231,7 @@ func TestExport_RetryRepairsButReplacesNoLaterExport(t *testing.T) {
 			s.wantExport(dir, "2nd")
 		}
 		for _, start := range exportForms {
-			for _, point := range testrun.Sized([]string{"end"}, []string{"map", "begin", "write", "end"}) {
+			for _, point := range testrun.Sized([]string{"end"}, []string{"map", "prepare", "stage", "end"}) {
 				for out, dir := range destinations(s.T, nil) {
 					check(point, out, dir, start)
 				}
@@ -240,11 +260,8 @@ func TestExport_KeepsOrRewritesItsStagedFiles(t *testing.T) {
 	onSite(t, func(s site) {
 		g := s.gatedWorker()
 		out := s.TempDir()
-		first := g.stop("end", func() exportJob { return exportForms["WrittenRows"](s, out, "1st") })
+		first := g.stop("end", func() exportJob { return exportForms["ReplacingAll"](s, out, "1st") })
 		s.must(s.outcome(exportForms["ReplacedRows"](s, out, "2nd")))
-		_, table := finished(s, regionSales, salesOf(1, "3rd"))
-		_, err := table.WriteRows(s.Context(), out, data.AsLines, "day", "region")
-		s.must(err)
 		if staged, _ := filepath.Glob(out + "/*/*/.new-*"); len(staged) != 2 || os.Remove(staged[0]) != nil {
 			s.Errorf("the staged files are %q", staged)
 		}
@@ -254,20 +271,42 @@ func TestExport_KeepsOrRewritesItsStagedFiles(t *testing.T) {
 	})
 }
 
-func TestWrite_FailsTheJobWhoseTurnItTakes(t *testing.T) {
+func TestWrite_TakesTurnsWithJobs(t *testing.T) {
 	onSite(t, func(s site) {
 		g := s.gatedWorker()
 		dir := s.TempDir()
 		out := g.bucket(dir)
-		_, table := finished(s, regionSales, salesOf(1, "2nd"))
-		job := g.stop("change part-00001.txt", func() exportJob { return exportForms["Written"](s, out, "1st") })
-		settle()
-		_, err := table.Write(s.Context(), out, data.AsLines)
+		_, table := finished(s, regionSales, salesOf(1, "direct"))
+		written := make(chan error)
+		write := func(ctx context.Context) {
+			_, err := table.Write(ctx, out, data.AsLines)
+			written <- err
+		}
+		job := g.stop(publishing, func() exportJob { return exportForms["Written"](s, out, "job") })
+		go write(s.Context())
+		time.Sleep(5 * time.Minute) // the job's heartbeats keep its turn
 		g.opened <- nil
-		s.must(err)
-		wantError(s.T, s.outcome(job), "a later export")
-		s.wantExport(dir, "2nd")
+		s.must(errors.Join(s.outcome(job), <-written))
+		s.wantExport(dir, "direct")
+
+		ctx, cancel := context.WithCancel(s.Context())
+		g.stop(publishing, func() exportJob { go write(ctx); return nil })
+		cancel() // it has begun to publish, so it finishes
+		job = exportForms["Written"](s, out, "job")
+		s.wantWaiting(job)
+		g.opened <- nil
+		s.must(errors.Join(<-written, s.outcome(job)))
+		s.wantExport(dir, "job")
 	})
+}
+
+// dropClaims makes the running exports look like those of frozen workers, which send no heartbeats.
+func dropClaims(dir string) error {
+	claims, err := filepath.Glob(dir + "/.export-*")
+	for _, claim := range claims {
+		err = errors.Join(err, os.Remove(claim))
+	}
+	return err
 }
 
 func TestExport_ThatWasFrozenMarksWhatItHasDamaged(t *testing.T) {
@@ -279,6 +318,7 @@ func TestExport_ThatWasFrozenMarksWhatItHasDamaged(t *testing.T) {
 		job := g.stop("change part-00001.txt", func() exportJob {
 			return startExport(s, flatSales, data.List(regionSale{}).To(out))
 		})
+		s.must(dropClaims(dir + "/out"))
 		_, err := table.Write(s.Context(), out, data.AsLines)
 		g.opened <- nil
 		s.must(err)
@@ -287,15 +327,4 @@ func TestExport_ThatWasFrozenMarksWhatItHasDamaged(t *testing.T) {
 			s.Errorf("the output looks complete: %q", contents(s.T, dir))
 		}
 	})
-}
-
-func TestWritten_NoticesPartsInAnotherLayout(t *testing.T) {
-	onSite(t, func(s site) {
-		var logged func() string
-		s.client, logged = loggingClient(s.T, s.cluster)
-		finished(s, flatSales, salesOf(1, "new").To(texts(s.T, map[string]string{"part-00000.txt.gz": "old"})))
-		if log := logged(); !strings.Contains(log, "part-00000.txt.gz") {
-			s.Errorf("Await has logged %q", log)
-		}
-	}, flatSales)
 }

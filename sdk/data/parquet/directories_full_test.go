@@ -18,7 +18,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-func TestWriteRows_DirectoriesAreReadByOthers(t *testing.T) {
+func TestReplacedRows_DirectoriesAreReadByOthers(t *testing.T) {
 	t.Setenv(data.AddressVariable, t.TempDir())
 	type visit struct {
 		N    int       `json:"n"`
@@ -41,7 +41,7 @@ func TestWriteRows_DirectoriesAreReadByOthers(t *testing.T) {
 		data.AsCSV: data.CSV[visit], data.AsJSONLines: data.JSONLines[visit], parquet.Layout: parquet.Rows[visit],
 	} {
 		out := filepath.Join(dir, string(layout))
-		sdktest.Run(t, visits.WrittenRows(layout, "day", "city"), data.List(want...).To(out))
+		sdktest.Run(t, visits.ReplacedRows(layout, "day", "city"), data.List(want...).To(out).ReplacingAll())
 		var got []visit
 		for row, err := range sdktest.Run(t, visits, source(out)).All(t.Context()) {
 			if err != nil {

@@ -94,7 +94,6 @@ func drawnFamilies(t *testing.T) (families []exportFamily, units []sdk.Registrab
 	plain := data.Map("drawn", drawRows)
 	jobs := []*data.Reduction[drawnItem, data.NoKey, drawnRow, drawnRow]{
 		plain,
-		data.Map("drawn-strict", drawRows).Strict(),
 		data.Map("drawn-copied", drawRows, sdk.CopySlow()),
 	}
 	units = append(units, plain, drawnLines)
@@ -107,6 +106,9 @@ func drawnFamilies(t *testing.T) (families []exportFamily, units []sdk.Registrab
 	replaced := func(w *sdk.Workflow[data.Replacement[drawnItem], []data.File]) exportForm {
 		units = append(units, w)
 		return exportForm{w.Name(), true, func(ctx context.Context, c *sdk.Client, in []drawnItem, to string) error {
+			if len(in)%2 == 0 {
+				return runOrCancel(ctx, c, w, data.List(in...).To(to).ReplacingAll())
+			}
 			return runOrCancel(ctx, c, w, data.List(in...).To(to).Replacing("1"))
 		}}
 	}
@@ -116,16 +118,18 @@ func drawnFamilies(t *testing.T) (families []exportFamily, units []sdk.Registrab
 		return exportForm{w.Name(), layout == parquet.Layout, streamedExport(t, w)}
 	}
 	for _, layout := range drawnLayouts {
-		flat := []exportForm{processExport("Write", plain, layout), streamed(layout)}
-		divided := []exportForm{processExport("WriteRows", plain, layout, "year", "day")}
+		flat := []exportForm{processExport(plain, layout), streamed(layout)}
+		var divided []exportForm
 		for _, job := range jobs {
 			flat = append(flat, routed(job.Written(layout)), routed(job.WrittenRows(layout)))
-			divided = append(divided, routed(job.WrittenRows(layout, "year", "day")),
-				replaced(job.ReplacedRows(layout, "year", "day")))
+			divided = append(divided, replaced(job.ReplacedRows(layout, "year", "day")))
 		}
 		families = append(families, exportFamily{layout, flat}, exportFamily{layout, divided})
 	}
-	return append(families, exportFamily{"txt.gz", []exportForm{streamed("txt.gz")}}), units
+	// A format may change its compression from one export to the next.
+	compressed := streamed("txt.gz")
+	families[0].forms = append(families[0].forms, compressed)
+	return append(families, exportFamily{"txt.gz", []exportForm{compressed, families[0].forms[1]}}), units
 }
 
 // runOrCancel runs a job to its end, and cancels it if ctx ends first.
@@ -140,17 +144,11 @@ func runOrCancel[In any](ctx context.Context, c *sdk.Client, w *sdk.Workflow[In,
 	return err
 }
 
-func processExport(name string, job *data.Reduction[drawnItem, data.NoKey, drawnRow, drawnRow],
-	layout data.Layout, by ...string,
-) exportForm {
-	return exportForm{name, true, func(ctx context.Context, c *sdk.Client, in []drawnItem, to string) error {
+func processExport(job *data.Reduction[drawnItem, data.NoKey, drawnRow, drawnRow], layout data.Layout) exportForm {
+	return exportForm{"Write", true, func(ctx context.Context, c *sdk.Client, in []drawnItem, to string) error {
 		table, err := runJob(context.WithoutCancel(ctx), c, job.Workflow, data.List(in...))
-		switch {
-		case err != nil:
-		case by == nil:
+		if err == nil {
 			_, err = table.Write(ctx, to, layout)
-		default:
-			_, err = table.WriteRows(ctx, to, layout, by...)
 		}
 		return err
 	}}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,14 +18,14 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// stopVariable names the point at which a worker waits to be killed, such as "write/after".
+// stopVariable names the point at which a worker waits to be killed, such as "stage/after".
 const stopVariable = "FANFOLD_TEST_STOP"
 
 // running is the task of the worker's only slot.
 var running sdk.TaskInfo
 
 func reach(point string) {
-	midway := !strings.HasSuffix(running.Task, ".write") || running.Shard == 1
+	midway := !strings.HasSuffix(running.Task, ".export-stage") || running.Shard == 1
 	if midway && os.Getenv(stopVariable) == running.Step+"/"+point {
 		fmt.Println("kill me")
 		time.Sleep(time.Hour)
@@ -52,7 +53,7 @@ var (
 		return nil
 	}, sdk.Queue("exports"))
 	flatExport  = editions.Written(data.AsLines)
-	dailyExport = editions.WrittenRows(data.AsLines, "day")
+	dailyExport = editions.ReplacedRows(data.AsLines, "day")
 )
 
 func init() {
@@ -134,31 +135,28 @@ func TestExport_SurvivesAKilledWorkerAtEachStep(t *testing.T) {
 	r.client, r.newWorker = startNode(t, t.TempDir())
 	start(t, r.newWorker())
 	// One job passes all its stops, each in a new worker. A stop has what a reader then gets.
+	stops := [][2]string{
+		{"prepare/after", oldRows}, {"stage/inside", oldRows}, {"stage/after", oldRows},
+		{"end/before", oldRows}, {"end/after", newRows},
+	}
 	for _, c := range []struct {
 		name, folder string
-		export       *sdk.Workflow[data.Route[string], []data.File]
-		stops        [][2]string
+		isByDay      bool
 	}{
-		{name: "directory", folder: t.TempDir(), export: flatExport, stops: [][2]string{
-			{"prepare/after", oldRows}, {"stage/inside", oldRows}, {"stage/after", oldRows}, {"begin/after", noRows},
-			{"write/after", noRows}, {"end/before", noRows}, {"end/after", newRows},
-		}},
-		{name: "directory by day", folder: t.TempDir(), export: dailyExport, stops: [][2]string{
-			{"begin/after", oldRows}, {"write/inside", oldRows}, {"write/after", oldRows},
-			{"end/before", oldRows}, {"end/after", newRows},
-		}},
-		{name: "bucket", folder: "s3://bucket/flat", export: flatExport, stops: [][2]string{
-			{"prepare/after", oldRows}, {"begin/after", noRows}, {"write/inside", noRows}, {"write/after", noRows},
-			{"end/before", noRows}, {"end/after", newRows},
-		}},
-		{name: "bucket by day", folder: "s3://bucket/daily", export: dailyExport, stops: [][2]string{
-			{"begin/after", oldRows}, {"write/inside", noRows}, {"write/after", noRows},
-			{"end/before", noRows}, {"end/after", newRows},
-		}},
+		{name: "directory", folder: t.TempDir()},
+		{name: "directory by day", folder: t.TempDir(), isByDay: true},
+		{name: "bucket", folder: "s3://bucket/flat"},
+		{name: "bucket by day", folder: "s3://bucket/daily", isByDay: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			submit := func(in data.Route[string]) (*sdk.Job[[]data.File], error) {
+				if c.isByDay {
+					return dailyExport.Submit(t.Context(), r.client, in.ReplacingAll())
+				}
+				return flatExport.Submit(t.Context(), r.client, in)
+			}
 			export := func(stops [][2]string, texts ...string) {
-				job, err := c.export.Submit(t.Context(), r.client, data.List(texts...).To(c.folder))
+				job, err := submit(data.List(texts...).To(c.folder))
 				must(t, err)
 				for _, stop := range stops {
 					r.work(t, stop[0])()
@@ -172,9 +170,10 @@ func TestExport_SurvivesAKilledWorkerAtEachStep(t *testing.T) {
 			}
 			export(nil, "old", "old", "old", "old")
 			r.keepReading(t, c.folder)
-			export(c.stops, "new", "new", "new")
+			export(stops, "new", "new", "new")
 			_, err := data.Find(t.Context(), c.folder+"/_SUCCESS")
 			hidden, _ := data.Find(t.Context(), c.folder+"/**/.*")
+			hidden = slices.DeleteFunc(hidden, func(e data.Entry) bool { return strings.HasSuffix(e.Name, "-01") }) // lists
 			if got := r.read(t.Context(), c.folder); got != newRows || err != nil || len(hidden) > 0 {
 				t.Errorf("in the end a reader got %s; hidden files: %v; _SUCCESS: %v", got, hidden, err)
 			}

@@ -32,10 +32,13 @@ type exportFault string
 const (
 	noFault  exportFault = "no fault"
 	badValue exportFault = "a bad value"
+	noRows   exportFault = "an empty input"
+	// otherLayout is an export of another family, and so in another format or with other columns.
+	otherLayout exportFault = "another layout"
 	// After a kill, no task starts or returns, and no request has an effect.
 	killed   exportFault = "a kill"
 	canceled exportFault = "a cancellation"
-	// A held request is never answered, and arrives after the next export. Its own is canceled.
+	// A held request kills its export, and arrives after the next one.
 	heldRequest exportFault = "a held request"
 )
 
@@ -85,7 +88,7 @@ func (s *saboteur) pass() (isDead bool) {
 }
 
 func (s *saboteur) interceptTask(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
-	if !slices.Contains([]string{".begin", ".write", ".end"}, path.Ext(sdk.Info(ctx).Task)) {
+	if !strings.HasPrefix(path.Ext(sdk.Info(ctx).Task), ".export-") {
 		return next(ctx, input)
 	}
 	s.tasks.RLock()
@@ -108,8 +111,7 @@ func (s *saboteur) interceptRequest(_ *fake, w http.ResponseWriter, r *http.Requ
 	if !isVisibleChange(r) || !s.hold(r) {
 		return false
 	}
-	neverAnswer(w, r)
-	return true
+	return refuse(w, http.StatusBadRequest, "Killed")
 }
 
 // isVisibleChange reports whether a request writes or deletes a part, a marker or _SUCCESS.
@@ -134,7 +136,7 @@ func (s *saboteur) hold(r *http.Request) bool {
 	body, _ := io.ReadAll(r.Body) // the bucket rejects a short one
 	s.delayed = r.Clone(context.Background())
 	s.delayed.Body = io.NopCloser(bytes.NewReader(body))
-	s.cancel()
+	s.fault = killed
 	return true
 }
 
@@ -145,13 +147,12 @@ type exportSequence struct {
 	client   *sdk.Client
 	saboteur *saboteur
 	bucket   *fake
-	takeLog  func() string
 	family   exportFamily
+	other    exportFamily // cannot share its destination
 	folder   string
 
-	exports     [][]string // the rows of each export so far
-	points      int        // of the last export without a fault
-	interrupted bool       // an export may have left an intent
+	exports [][]string // the rows of each export so far
+	points  int        // of the last export without a fault
 }
 
 func (q *exportSequence) isBucket() bool { return strings.HasPrefix(q.folder, "s3://") }
@@ -182,65 +183,71 @@ func (q *exportSequence) files(pattern string) map[string]string {
 	return all
 }
 
-const partFiles, markerFiles = "part-*", ".new-part-*-00"
+const partFiles = "part-*"
+
+// visible returns the files that readers look at. Equal bytes have equal ETags in this bucket.
+func (q *exportSequence) visible() map[string]string {
+	files := q.files(partFiles)
+	maps.Copy(files, q.files(".new-part-*-0[01]"))
+	maps.Copy(files, q.files("_SUCCESS"))
+	return files
+}
 
 // export runs one export, and checks what its fault may have left. It returns the request that was
-// held, and whether the export has warned of late requests.
-func (q *exportSequence) export(fault exportFault) (delayed *http.Request, warned bool) {
-	form := q.family.forms[q.random.IntN(len(q.family.forms))]
+// held.
+func (q *exportSequence) export(fault exportFault) (delayed *http.Request) {
+	forms := q.family.forms
+	if fault == otherLayout {
+		forms = q.other.forms
+	}
+	form := forms[q.random.IntN(len(forms))]
 	items, rows := drawItems(q.random, len(q.exports))
 	q.exports = append(q.exports, rows)
-	if fault == badValue && !form.hasBadValues {
+	switch {
+	case fault == badValue && !form.hasBadValues:
 		fault = noFault
-	}
-	if fault == badValue {
+	case fault == badValue:
 		items[q.random.IntN(len(items))].BadFor = q.family.layout
+	case fault == noRows:
+		items = nil
 	}
 	// The number of points varies from run to run, and must not change the later draws.
 	at := int(q.random.Float64() * float64(q.points))
 	q.Logf("%s of %d partitions with %s at point %d", form.name, len(items), fault, at)
-	parts := q.files(partFiles)
-	markers := q.files(markerFiles)
+	before := q.visible()
 
 	ctx, cancel := context.WithCancel(q.Context())
 	defer cancel()
 	q.saboteur.arm(fault, at, cancel)
 	err := form.run(ctx, q.client, items, q.folder)
 	points, delayed := q.saboteur.disarm()
-	log := q.takeLog()
-	warned = strings.Contains(log, "late request") || strings.Contains(log, "got no answer")
+	got := rowsIn(q.T, q.files(partFiles))
+	changes := cmp.Diff(before, q.visible())
 
 	switch fault {
 	case noFault:
 		must(q.T, err)
 		q.points = points
-		if got := len(q.files("_SUCCESS")); got != 1 {
-			q.Fatalf("got %d files _SUCCESS, want 1", got)
+		if len(q.files("_SUCCESS")) != 1 || !slices.Equal(got, rows) {
+			q.Fatalf("got the rows %q, want %q and _SUCCESS", got, rows)
 		}
-		if got := rowsIn(q.T, q.files(partFiles)); !slices.Equal(got, rows) {
-			q.Fatalf("got the rows %q, want %q", got, rows)
+	case badValue, noRows, otherLayout:
+		if want := refusals[fault]; err == nil || !strings.Contains(err.Error(), want) {
+			q.Fatalf("got the error %v, want %q", err, want)
 		}
-	case badValue:
-		if err == nil || !strings.Contains(err.Error(), "/part-0") {
-			q.Fatalf("got the error %v, want one that names the part", err)
+		if changes != "" {
+			q.Fatalf("the output has changed (-want +got):\n%s", changes)
 		}
-		// Equal bytes have equal ETags in this bucket.
-		if !maps.Equal(q.files(partFiles), parts) {
-			q.Fatalf("got the rows %q, want the previous parts with %q",
-				rowsIn(q.T, q.files(partFiles)), rowsIn(q.T, parts))
+	case canceled:
+		if isFinished := slices.Equal(got, rows) && len(q.files("_SUCCESS")) == 1; changes != "" && !isFinished {
+			q.Fatalf("the output is neither unchanged nor finished (-before +after):\n%s", changes)
 		}
-		if diff := cmp.Diff(markers, q.files(markerFiles)); diff != "" {
-			q.Fatalf("the markers have changed (-want +got):\n%s", diff)
-		}
-	default:
-		q.interrupted = true
-	}
-	if warned && !q.interrupted {
-		q.Fatalf("got a notice of late requests, want none before an interruption:\n%s", log)
 	}
 	q.checkSuccess()
-	return delayed, warned
+	return delayed
 }
+
+var refusals = map[exportFault]string{badValue: "/part-0", noRows: "has no rows", otherLayout: "one data set"}
 
 // checkSuccess fails if _SUCCESS stands beside anything but the rows of one export.
 func (q *exportSequence) checkSuccess() {
@@ -253,11 +260,14 @@ func (q *exportSequence) checkSuccess() {
 
 // deliver lets a held request arrive after the next export, and then repairs the destination.
 func (q *exportSequence) deliver(delayed *http.Request) {
-	_, warned := q.export(noFault)
+	q.export(noFault)
 	q.Logf("%s %s arrives", delayed.Method, delayed.URL)
 	q.bucket.ServeHTTP(httptest.NewRecorder(), delayed)
-	if !warned {
-		q.checkSuccess()
+	if got, want := rowsIn(q.T, q.files(partFiles)), q.exports[len(q.exports)-1]; !slices.Equal(got, want) {
+		_, err := data.Lines(q.folder).Listed(q.Context(), 0)
+		if delayed.Method != http.MethodDelete || err == nil {
+			q.Fatalf("got the rows %q, want %q; a reader gets the error %v", got, want, err)
+		}
 	}
 	q.export(noFault)
 }
@@ -267,12 +277,11 @@ func (q *exportSequence) run() {
 	if q.isBucket() {
 		faults = append(faults, heldRequest, heldRequest)
 	}
-	q.export(noFault)
-	// The first comes before any interruption, whose notices would hide those of a bad value.
-	q.export(badValue)
-	q.export(noFault)
+	for _, fault := range []exportFault{noFault, badValue, noRows, otherLayout, noFault} {
+		q.export(fault)
+	}
 	for range 3 {
-		if delayed, _ := q.export(faults[q.random.IntN(len(faults))]); delayed != nil {
+		if delayed := q.export(faults[q.random.IntN(len(faults))]); delayed != nil {
 			q.deliver(delayed)
 		}
 	}
@@ -280,7 +289,7 @@ func (q *exportSequence) run() {
 }
 
 func TestExport_RandomSequencesNeverDamageTheOutputSilently(t *testing.T) {
-	takeLog := captureLog(t)
+	captureLog(t)
 	random := testrun.Rand(t)
 	t.Setenv(data.AddressVariable, t.TempDir())
 	faults := new(saboteur)
@@ -301,7 +310,8 @@ func TestExport_RandomSequencesNeverDamageTheOutputSilently(t *testing.T) {
 	for n := range sequences {
 		q := exportSequence{
 			random: rand.New(rand.NewPCG(random.Uint64(), 0)), client: client, saboteur: faults, bucket: bucket,
-			takeLog: takeLog, family: families[n%len(families)], folder: fmt.Sprint("s3://bucket/out/", n),
+			family: families[n%len(families)], other: families[otherFamily(n%len(families))],
+			folder: fmt.Sprint("s3://bucket/out/", n),
 		}
 		if (n/len(families))%2 == 1 {
 			q.folder = t.TempDir()
@@ -311,4 +321,16 @@ func TestExport_RandomSequencesNeverDamageTheOutputSilently(t *testing.T) {
 			q.run()
 		})
 	}
+}
+
+// otherFamily returns a family with another format or other directory columns than family n.
+func otherFamily(n int) int {
+	const lines, linesByDay, jsonLines = 0, 1, 6
+	switch {
+	case n%2 == 1:
+		return lines
+	case n%4 == 0:
+		return jsonLines
+	}
+	return linesByDay
 }

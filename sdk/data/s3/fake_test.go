@@ -24,7 +24,6 @@ type fake struct {
 	mu      sync.Mutex
 	objects map[string][]byte
 	uploads map[string]map[int][]byte
-	keys    map[string]string // of the uploads
 	calls   int
 	trouble int // every so many calls one fails; 0: none
 	cut     int // of so many bytes a stream sends no more; 0: all
@@ -55,8 +54,10 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.Method == http.MethodGet && q.Get("list-type") == "2":
 		f.list(w, q.Get("prefix"), q.Get("continuation-token"))
-	case r.Method == http.MethodGet && q.Has("uploads"):
-		f.listUploads(w, q.Get("prefix"), q.Get("upload-id-marker"))
+	case q.Has("uploadId") && f.uploads[q.Get("uploadId")] == nil:
+		refuse(w, http.StatusNotFound, "NoSuchUpload")
+	case r.Method == http.MethodGet && q.Has("uploadId"):
+		fmt.Fprint(w, "<ListPartsResult></ListPartsResult>")
 	case r.Method == http.MethodGet:
 		f.get(w, r, key)
 	case r.Method == http.MethodPost && q.Has("delete"):
@@ -72,10 +73,6 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodPost && q.Has("uploads"):
 		id := fmt.Sprint("upload/+", f.calls)
 		f.uploads[id], f.token = map[int][]byte{}, r.Header.Get("X-Amz-Meta-"+tokenKey)
-		if f.keys == nil {
-			f.keys = map[string]string{}
-		}
-		f.keys[id] = key
 		fmt.Fprintf(w, "<InitiateMultipartUploadResult><UploadId>%s</UploadId></InitiateMultipartUploadResult>", id)
 	case r.Method == http.MethodPut && q.Has("partNumber"):
 		n, _ := strconv.Atoi(q.Get("partNumber"))
@@ -84,8 +81,6 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodHead:
 		w.Header().Set("X-Amz-Meta-"+tokenKey, f.token)
 		w.Header().Set("Etag", tagOf(f.objects[key]))
-	case r.Method == http.MethodPost && f.uploads[q.Get("uploadId")] == nil:
-		refuse(w, http.StatusNotFound, "NoSuchUpload")
 	case r.Method == http.MethodPost:
 		parts := f.uploads[q.Get("uploadId")]
 		var ask struct {
@@ -151,29 +146,6 @@ func (f *fake) list(w http.ResponseWriter, prefix, after string) {
 			break
 		}
 		page.Contents = append(page.Contents, entry{url.QueryEscape(key), tagOf(f.objects[key]), len(f.objects[key]), written})
-	}
-	_ = xml.NewEncoder(w).Encode(page)
-}
-
-// listUploads returns one upload in each page.
-func (f *fake) listUploads(w http.ResponseWriter, prefix, after string) {
-	type upload struct {
-		Key string
-		ID  string `xml:"UploadId"`
-	}
-	var page struct {
-		XMLName     xml.Name `xml:"ListMultipartUploadsResult"`
-		Upload      []upload
-		IsTruncated bool
-		Next        string `xml:"NextUploadIdMarker"`
-	}
-	for _, id := range slices.Sorted(maps.Keys(f.uploads)) {
-		if id > after && strings.HasPrefix(f.keys[id], prefix) {
-			page.Upload = []upload{{f.keys[id], id}}
-			page.IsTruncated = true
-			page.Next = id
-			break
-		}
 	}
 	_ = xml.NewEncoder(w).Encode(page)
 }

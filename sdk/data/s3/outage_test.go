@@ -201,12 +201,10 @@ func TestOutage_AReleasedWriterAbortsItsUploadLater(t *testing.T) {
 		}).store()
 		ctx, stop := blobs.WithRelease(t.Context())
 		defer stop()
-		unanswered := false
-		ctx = blobs.OnUnanswered(ctx, func() { unanswered = true })
 		w := &writer{ctx: ctx, store: s, key: "a", upload: aws.String("id")}
 		for range 2 { // the second time, the task has been released
-			if err := w.Commit(true); err == nil || unanswered {
-				t.Errorf("got %v, unanswered: %v; want an error of a request that was never sent", err, unanswered)
+			if err := w.Commit(true); err == nil {
+				t.Error("the commit has succeeded")
 			}
 		}
 		w.Abort()
@@ -217,7 +215,7 @@ func TestOutage_AReleasedWriterAbortsItsUploadLater(t *testing.T) {
 	})
 }
 
-// The next export must not find the intent of a released task, even if nothing else on its worker
+// The next export must not find the uploads of a released task, even if nothing else on its worker
 // uses the bucket and so ends the outage.
 func TestOutage_CleanupFollowsTheBucketClosely(t *testing.T) {
 	captureLog(t)

@@ -106,9 +106,6 @@ func checkStore(t *testing.T, s *store) {
 			t.Fatal(err)
 		}
 		w.Abort()
-		if listed, err := list(t, s, name); err != nil || listed[0].ETag != w.(*writer).ETag() {
-			t.Errorf("%s was written with the ETag %q, and is listed as %v, %v", name, w.(*writer).ETag(), listed, err)
-		}
 	}
 	half, err := s.Create(t.Context(), "never")
 	if err != nil {

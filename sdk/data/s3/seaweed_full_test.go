@@ -14,8 +14,7 @@ func TestSeaweedFS(t *testing.T) {
 	s := startSeaweed(t)
 	t.Run("store", func(t *testing.T) { checkStore(t, s) })
 	t.Run("changed object", func(t *testing.T) { checkChange(t, s) })
-	t.Run("withdrawn upload", func(t *testing.T) { checkWithdrawal(t, s) })
-	t.Run("empty upload", func(t *testing.T) { checkEmptyUpload(t, s) })
+	t.Run("uploads", func(t *testing.T) { checkUploads(t, s) })
 	t.Run("three workers, one killed", func(t *testing.T) { checkJob(t, s) })
 	t.Run("wrong secret", func(t *testing.T) {
 		t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong")

@@ -103,25 +103,6 @@ func TestStore_DoesNotWaitForAnEndpointThatHasNeverAnswered(t *testing.T) {
 	}
 }
 
-func TestUpload_LeavesOneSmallRequestForCommit(t *testing.T) {
-	for _, multipart := range []bool{true, false} {
-		s, f := behind(t, func(_ *fake, w http.ResponseWriter, r *http.Request) bool {
-			return !multipart && r.URL.Query().Has("uploads") && refuse(w, http.StatusNotImplemented, "NotImplemented")
-		})
-		w, err := s.Create(t.Context(), "a")
-		must(t, err)
-		_, err = w.Write([]byte("text"))
-		must(t, errors.Join(err, w.(blobs.Uploader).Upload()))
-		if len(f.objects) > 0 || (len(f.uploads) == 1) != multipart {
-			t.Errorf("multipart %v: %d objects and %d uploads before Commit", multipart, len(f.objects), len(f.uploads))
-		}
-		must(t, w.Commit(true))
-		if content, err := get(t, s, "a", ""); string(content) != "text" {
-			t.Errorf("multipart %v: read %q, %v", multipart, content, err)
-		}
-	}
-}
-
 // simulated returns the store of a process of its own, with the real pauses. Its requests are
 // functions, so that a test can run in virtual time.
 func simulated() *store {

@@ -265,20 +265,56 @@ func TestExport_SparesAnotherBucketOfTheSameName(t *testing.T) {
 	})
 }
 
-func TestExport_IsCanceledByAnInterrupt(t *testing.T) {
-	onRig(t, func(r *rig) {
-		ctx, interrupt := context.WithCancel(r.Context())
-		r.hang("out/part-00002", interrupt)
-		r.startWorker(false)
-		err := Run(ctx, r.config)
-		time.Sleep(time.Minute)
-		_, succeeded := r.files("out")["_SUCCESS"]
-		if states := r.states(); err == nil || succeeded || !slices.Equal(states, []sdk.State{sdk.Canceled}) {
-			r.Errorf("the export is %v, with _SUCCESS: %v; the command returned %v", states, succeeded, err)
-		}
-		r.must(Run(r.Context(), r.config))
-		r.wantOutput("")
-	})
+func TestExport_IsCanceledByAnInterruptUnlessItPublishes(t *testing.T) {
+	for file, isFinished := range map[string]bool{"out/.export-": false, "out/part-00002": true} {
+		onRig(t, func(r *rig) {
+			ctx, interrupt := context.WithCancel(r.Context())
+			r.onCreate = func(_ context.Context, name string) error {
+				if strings.HasPrefix(name, file) && ctx.Err() == nil {
+					interrupt()
+					time.Sleep(2 * stopTimeout)
+				}
+				return nil
+			}
+			r.startWorker(false)
+			err := Run(ctx, r.config)
+			if states := r.states(); err == nil || !slices.Equal(states, []sdk.State{sdk.Canceled}) {
+				r.Errorf("the export is %v; the command returned %v", states, err)
+			}
+			if isFinished {
+				r.wantOutput("")
+			} else if files := r.files("out"); len(files) > 0 {
+				r.Errorf("the export has left %q", files)
+			}
+			r.must(Run(r.Context(), r.config))
+			r.wantOutput("")
+		})
+	}
+}
+
+func TestExport_ReplacesLinesWithNoneOnlyIfAllowed(t *testing.T) {
+	for _, isLocal := range []bool{false, true} {
+		onRig(t, func(r *rig) {
+			if isLocal {
+				r.config.Output = filepath.Join(r.root, "out")
+			}
+			r.startWorker(false)
+			r.must(Run(r.Context(), r.config))
+			want := r.files("out")
+			r.must(os.Truncate(r.config.Inputs[0], 0))
+			if err := Run(r.Context(), r.config); err == nil || !strings.Contains(err.Error(), "--allow-empty") {
+				r.Errorf("the command returned %v", err)
+			}
+			if diff := cmp.Diff(want, r.files("out")); diff != "" {
+				r.Error(diff)
+			}
+			r.config.AllowEmpty = true
+			r.must(Run(r.Context(), r.config))
+			if got := r.files("out"); got["part-00000.txt"] != "" || len(r.submitted) > 0 {
+				r.Errorf("got %q, of which the submitter has written %q", got, r.submitted)
+			}
+		})
+	}
 }
 
 func TestExport_DoesNotFollowAnInterruptedJob(t *testing.T) {
@@ -297,8 +333,8 @@ func TestExport_DoesNotFollowAnInterruptedJob(t *testing.T) {
 	})
 }
 
-func TestExport_WaitsForAnotherOneWithinALimit(t *testing.T) {
-	for blocked, reason := range map[time.Duration]string{maxExportWait / 2: "", time.Hour: "another export"} {
+func TestExport_WaitsForAnotherOne(t *testing.T) {
+	for _, blocked := range []time.Duration{maxExportWait / 2, 2 * maxExportWait} {
 		onRig(t, func(r *rig) {
 			holding := make(chan struct{})
 			var once sync.Once
@@ -321,10 +357,10 @@ func TestExport_WaitsForAnotherOneWithinALimit(t *testing.T) {
 			<-holding
 			began := time.Now()
 			r.must(Run(r.Context(), r.config))
-			if waited := time.Since(began); waited < maxExportWait/2 || waited > 2*maxExportWait {
+			if waited := time.Since(began); waited < blocked {
 				r.Errorf("the command took %v", waited)
 			}
-			r.wantOutput(reason)
+			r.wantOutput("")
 		})
 	}
 }
@@ -345,21 +381,20 @@ func TestExport_FailsIfAPartIsGone(t *testing.T) {
 }
 
 func TestCopySlow_OvertakesAHungTask(t *testing.T) {
-	for _, file := range []string{"/part-000-", "out/part-00002"} { // of a reducer, and of the export
-		onRig(t, func(r *rig) {
-			hung := false
-			r.hang(file, func() { hung = true })
-			r.startWorker(false)
-			r.config.CopySlow = true
-			ctx, cancel := context.WithTimeout(r.Context(), time.Minute)
-			defer cancel()
-			r.must(Run(ctx, r.config))
-			r.wantOutput("")
-			if !hung {
-				r.Errorf("no task has written %s", file)
-			}
-		})
-	}
+	const file = "/part-000-" // of a reducer
+	onRig(t, func(r *rig) {
+		hung := false
+		r.hang(file, func() { hung = true })
+		r.startWorker(false)
+		r.config.CopySlow = true
+		ctx, cancel := context.WithTimeout(r.Context(), time.Minute)
+		defer cancel()
+		r.must(Run(ctx, r.config))
+		r.wantOutput("")
+		if !hung {
+			r.Errorf("no task has written %s", file)
+		}
+	})
 }
 
 func TestExport_IsLeftToTheSubmitterByBusyWorkers(t *testing.T) {
@@ -427,7 +462,7 @@ func TestExport_SubmitterYieldsToOneThatFinishesWhileItsWorkersStop(t *testing.T
 	onRig(t, func(r *rig) {
 		r.onCreate = func(ctx context.Context, name string) error {
 			switch name {
-			case "out/part-00000.txt": // fails the job, once the other part has begun
+			case "out/part-00000.txt": // fails the task, once the other part has begun
 				time.Sleep(time.Second)
 				return sdk.Permanent(fs.ErrPermission)
 			case "out/part-00001.txt":

@@ -195,3 +195,11 @@ func (c Claim) firstLive(ctx context.Context, claims []entry, timeout time.Durat
 	}
 	return nil, nil
 }
+
+// IsFinal reports whether no further attempt follows a task's error, unless its job is retried.
+func IsFinal(ctx context.Context, err error) bool {
+	if cause := context.Cause(ctx); cause != nil {
+		return errors.Is(cause, sdk.ErrJobCanceled) || errors.Is(cause, sdk.ErrJobFailed)
+	}
+	return private.StaticOf[sdk.Client]().IsPermanent(err)
+}

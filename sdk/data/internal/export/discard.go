@@ -8,11 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
-	"github.com/fanfold/fanfold/sdk/internal/private"
 )
 
 // Staged files cost storage, and an open upload could still be completed by a late request. So an
@@ -57,14 +55,6 @@ func (d Destination) unstage(ctx context.Context, s Staged) {
 	if err == nil && s.Record != "" {
 		_ = d.Store.Remove(ctx, s.Record)
 	}
-}
-
-// IsFinal reports whether no further attempt of a job follows a task's error, unless the job is retried.
-func IsFinal(ctx context.Context, err error) bool {
-	if cause := context.Cause(ctx); cause != nil {
-		return errors.Is(cause, sdk.ErrJobCanceled) || errors.Is(cause, sdk.ErrJobFailed)
-	}
-	return private.StaticOf[sdk.Client]().IsPermanent(err)
 }
 
 // Discard removes what the export has staged in a scope, and its claim.

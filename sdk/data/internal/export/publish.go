@@ -59,7 +59,7 @@ func (p *Publication) Run(ctx context.Context) ([]File, error) {
 	switch {
 	case err == nil:
 		return slices.DeleteFunc(p.files(), func(f File) bool { return IsList(f.Name) }), nil
-	case !p.Claim.Owner.IsJob(), IsFinal(ctx, err):
+	case !p.Claim.Owner.IsJob(), claim.IsFinal(ctx, err):
 		p.Discard(ctx, p.Scope)
 	case p.isAdmitted && !p.hasBegun: // others need not wait for the next attempt
 		_ = p.Claim.GiveUpTurn(ctx)
@@ -132,7 +132,7 @@ func (p *Publication) outlast(ctx context.Context) (context.Context, func()) {
 	lasting, cancel := context.WithCancelCause(store.WithoutRecheck(context.WithoutCancel(ctx)))
 	stop := context.AfterFunc(ctx, func() {
 		cause := context.Cause(ctx)
-		if p.Claim.Owner.IsJob() && !IsFinal(ctx, nil) && !errors.Is(cause, sdk.ErrDraining) {
+		if p.Claim.Owner.IsJob() && !claim.IsFinal(ctx, nil) && !errors.Is(cause, sdk.ErrDraining) {
 			cancel(cause)
 		}
 	})
@@ -260,7 +260,7 @@ func (p *Publication) replace(ctx context.Context, old contents) error {
 		if err == nil {
 			err = p.deleteOld(ctx, old, markers)
 		}
-		if err == nil || try == maxTries || IsFinal(ctx, err) || claim.Sleep(ctx, tryPause) != nil {
+		if err == nil || try == maxTries || claim.IsFinal(ctx, err) || claim.Sleep(ctx, tryPause) != nil {
 			return err
 		}
 	}

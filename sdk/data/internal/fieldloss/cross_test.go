@@ -295,15 +295,26 @@ func boundaries[T any](c *cluster, sent, got *T, output *string) map[string]func
 			}
 		}
 		all[string(layout)] = through(func(dir string) error { return errorOf(run(c, written, one.To(dir))) })
-		for name, by := range map[string][]string{" rows": nil, " rows by day": {"Day"}} {
-			// WrittenRows would panic with this error.
-			_, invalid := data.Table[int, T]{}.WriteRows(c.t.Context(), c.t.TempDir(), layout, by...)
-			all[string(layout)+name] = func() error { return invalid }
-			if invalid == nil {
-				written := table.WrittenRows(layout, by...)
+		for name, declare := range map[string]func() (sdk.Registrable, func(string) error){
+			" rows": func() (sdk.Registrable, func(string) error) {
+				written := table.WrittenRows(layout)
+				return written, func(dir string) error { return errorOf(run(c, written, one.To(dir))) }
+			},
+			" rows by day": func() (sdk.Registrable, func(string) error) {
+				written := table.ReplacedRows(layout, "Day")
+				return written, func(dir string) error { return errorOf(run(c, written, one.To(dir).ReplacingAll())) }
+			},
+		} {
+			func() {
+				defer func() {
+					if invalid := recover(); invalid != nil {
+						all[string(layout)+name] = func() error { return fmt.Errorf("%v", invalid) }
+					}
+				}()
+				written, write := declare()
 				units = append(units, written)
-				all[string(layout)+name] = through(func(dir string) error { return errorOf(run(c, written, one.To(dir))) })
-			}
+				all[string(layout)+name] = through(write)
+			}()
 		}
 	}
 	c.deploy(units...)

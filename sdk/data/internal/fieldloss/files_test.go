@@ -146,20 +146,3 @@ func TestKeys_WithOneTextForEachValueHaveNoNotice(t *testing.T) {
 		c.wantLogged("[key:netip.Addr]") // 10.0.0.1 sorts before 9.0.0.1
 	})
 }
-
-func TestCSV_ARowOfEmptyCellsIsNoticed(t *testing.T) {
-	type visit struct {
-		Day, Page string
-		Seconds   *int
-	}
-	withCluster(t, func(t *testing.T, c *cluster) {
-		visits := emitting("visits", 1, visit{Day: "1"})
-		c.deploy(visits)
-		c.logDefault()
-		table := must(run(c, visits, data.List(0)))
-		must(table.WriteRows(t.Context(), t.TempDir(), data.AsCSV))
-		c.wantLogged()
-		must(table.WriteRows(t.Context(), t.TempDir(), data.AsCSV, "day"))
-		c.wantLogged("[lost:row]")
-	})
-}
