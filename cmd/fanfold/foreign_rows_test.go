@@ -359,7 +359,7 @@ func storeRows() []foreignRow {
 
 // inOutput has likely files beside the partitions of a table.
 var inOutput = below("out",
-	"notes.txt", "part-list.csv", "part-00007.csv.bak", "part-00007.json", "old/part-00007.csv", "old/_SUCCESS",
+	"notes.txt", "part-list.csv", "part-7.csv", "old-part-00007.csv", "old/part-00007.csv", "old/_SUCCESS",
 	"_SUCCESS.txt", "_skipped.jsonl.bak", ".new-idea.txt", ".fanfold-notes/todo", "tmp/draft",
 )
 

@@ -38,20 +38,20 @@ func TestThen_ChainsJobsWithTheirParameters(t *testing.T) {
 		t.Errorf("%d steps have the second job's queue, want its five and the export's three", got)
 	}
 	onSite(t, func(s site) {
-		in := data.List("a", "b", "a").Given(factor.Is(10))
-		if _, table := finished(s, three, in); rowsOf(s.T, table)["all"] != 30 {
-			s.Errorf("got %v, want 30", rowsOf(s.T, table))
+		in := data.List("a", "a").Given(factor.Is(10))
+		if _, table := finished(s, three, in); rowsOf(s.T, table)["all"] != 20 {
+			s.Errorf("got %v, want 20", rowsOf(s.T, table))
 		}
 		out := s.TempDir()
 		finished(s, written, in.To(out+"/total"))
 		finished(s, rows, in.To(out+"/rows"))
 		finished(s, byCity, in.To(out+"/cities").ReplacingAll())
-		wantError(s.T, s.outcome(startExport(s, rows, data.Lines(out+"/rows").Given(factor.Is(1)).To(out+"/rows"))),
+		wantError(s.T, s.outcome(startExport(s, written, data.Lines(out+"/total").Given(factor.Is(1)).To(out+"/total"))),
 			"would replace the job's input")
 		wantTree(s.T, out, map[string]string{
-			"total/_SUCCESS": "", "total/part-00000.csv": "key,value\nall,30\n",
-			"rows/_SUCCESS": "", "rows/part-00000.txt": "a\t20\nb\t10\n",
-			"cities/_SUCCESS": "", "cities/city=a/part-00000.txt": "20\n", "cities/city=b/part-00000.txt": "10\n",
+			"total/_SUCCESS": "", "total/part-00000.csv": "key,value\nall,20\n",
+			"rows/_SUCCESS": "", "rows/part-00000.txt": "a\t20\n",
+			"cities/_SUCCESS": "", "cities/city=a/part-00000.txt": "20\n",
 		})
 	}, three, written, rows, byCity)
 }

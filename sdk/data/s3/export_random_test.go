@@ -30,9 +30,9 @@ import (
 type exportFault string
 
 const (
-	noFault  exportFault = "no fault"
-	badValue exportFault = "a bad value"
-	noRows   exportFault = "an empty input"
+	noFault    exportFault = "no fault"
+	badValue   exportFault = "a bad value"
+	emptyInput exportFault = "an empty input"
 	// otherLayout is an export of another family, and so in another format or with other columns.
 	otherLayout exportFault = "another layout"
 	// After a kill, no task starts or returns, and no request has an effect.
@@ -208,7 +208,7 @@ func (q *exportSequence) export(fault exportFault) (delayed *http.Request) {
 		fault = noFault
 	case fault == badValue:
 		items[q.random.IntN(len(items))].BadFor = q.family.layout
-	case fault == noRows:
+	case fault == emptyInput:
 		items = nil
 	}
 	// The number of points varies from run to run, and must not change the later draws.
@@ -231,7 +231,7 @@ func (q *exportSequence) export(fault exportFault) (delayed *http.Request) {
 		if len(q.files("_SUCCESS")) != 1 || !slices.Equal(got, rows) {
 			q.Fatalf("got the rows %q, want %q and _SUCCESS", got, rows)
 		}
-	case badValue, noRows, otherLayout:
+	case badValue, emptyInput, otherLayout:
 		if want := refusals[fault]; err == nil || !strings.Contains(err.Error(), want) {
 			q.Fatalf("got the error %v, want %q", err, want)
 		}
@@ -247,7 +247,7 @@ func (q *exportSequence) export(fault exportFault) (delayed *http.Request) {
 	return delayed
 }
 
-var refusals = map[exportFault]string{badValue: "/part-0", noRows: "has no rows", otherLayout: "one data set"}
+var refusals = map[exportFault]string{badValue: "/part-0", emptyInput: "has no rows", otherLayout: "one data set"}
 
 // checkSuccess fails if _SUCCESS stands beside anything but the rows of one export.
 func (q *exportSequence) checkSuccess() {
@@ -277,7 +277,7 @@ func (q *exportSequence) run() {
 	if q.isBucket() {
 		faults = append(faults, heldRequest, heldRequest)
 	}
-	for _, fault := range []exportFault{noFault, badValue, noRows, otherLayout, noFault} {
+	for _, fault := range []exportFault{noFault, badValue, emptyInput, otherLayout, noFault} {
 		q.export(fault)
 	}
 	for range 3 {
