@@ -46,8 +46,8 @@ func TestThen_ChainsJobsWithTheirParameters(t *testing.T) {
 		finished(s, written, in.To(out+"/total"))
 		finished(s, rows, in.To(out+"/rows"))
 		finished(s, byCity, in.To(out+"/cities").ReplacingAll())
-		wantError(s.T, s.outcome(startExport(s, written, data.Lines(out+"/total").Given(factor.Is(1)).To(out+"/total"))),
-			"would replace the job's input")
+		ownOutput := data.Lines(out + "/total").Given(factor.Is(1))
+		wantError(s.T, s.outcome(startExport(s, written, ownOutput.To(out+"/total"))), "would replace the job's input")
 		wantTree(s.T, out, map[string]string{
 			"total/_SUCCESS": "", "total/part-00000.csv": "key,value\nall,20\n",
 			"rows/_SUCCESS": "", "rows/part-00000.txt": "a\t20\n",

@@ -122,7 +122,8 @@ func TestReplacedRows_RejectsWhatNoDirectoryCanHold(t *testing.T) {
 				err = fmt.Errorf("%v", invalid)
 			}
 		}()
-		_, err = sdktest.Try(t, rows.ReplacedRows(data.AsCSV, strings.Fields(by)...), data.List(1).To(out).ReplacingAll())
+		replaced := rows.ReplacedRows(data.AsCSV, strings.Fields(by)...)
+		_, err = sdktest.Try(t, replaced, data.List(1).To(out).ReplacingAll())
 		return err
 	}
 	for by, want := range map[string]string{
@@ -159,6 +160,7 @@ func TestReplacedRows_LimitsFiles(t *testing.T) {
 		if _, files := finished(s, byCity, data.List(21).To(out).ReplacingAll()); len(files) != 21 {
 			s.Errorf("got %d files, want 21", len(files))
 		}
-		wantError(s.T, s.outcome(startExport(s, byCity, data.List(401).To(out).ReplacingAll())), "more than 400 directories")
+		tooMany := startExport(s, byCity, data.List(401).To(out).ReplacingAll())
+		wantError(s.T, s.outcome(tooMany), "more than 400 directories")
 	})
 }

@@ -89,7 +89,8 @@ func TestWrite_ThatFailsLeavesThePreviousExport(t *testing.T) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
-	if diff := cmp.Diff(map[string]string{"_SUCCESS": "", "part-00000.csv": "key\n\"\"\n\"a\nb\"\n"}, contents(t, out)); diff != "" {
+	want := map[string]string{"_SUCCESS": "", "part-00000.csv": "key\n\"\"\n\"a\nb\"\n"}
+	if diff := cmp.Diff(want, contents(t, out)); diff != "" {
 		t.Error(diff)
 	}
 }

@@ -245,6 +245,7 @@ func TestWrite_NeverDeletesAnInputWithAnotherCompression(t *testing.T) {
 	wantError(t, err, "would replace the job's input")
 	wantPlanted(t, input)
 
+	dir = t.TempDir()
 	plant(t, dir, "part-00000.sheet.csv")
 	_, err = sdktest.Run(t, words, data.Lines(dir)).Write(t.Context(), dir, data.AsSpreadsheetCSV)
 	wantError(t, err, "would replace the job's input")

@@ -173,7 +173,8 @@ func TestExport_SurvivesAKilledWorkerAtEachStep(t *testing.T) {
 			export(stops, "new", "new", "new")
 			_, err := data.Find(t.Context(), c.folder+"/_SUCCESS")
 			hidden, _ := data.Find(t.Context(), c.folder+"/**/.*")
-			hidden = slices.DeleteFunc(hidden, func(e data.Entry) bool { return strings.HasSuffix(e.Name, "-01") }) // lists
+			isList := func(e data.Entry) bool { return strings.HasSuffix(e.Name, "-01") }
+			hidden = slices.DeleteFunc(hidden, isList)
 			if got := r.read(t.Context(), c.folder); got != newRows || err != nil || len(hidden) > 0 {
 				t.Errorf("in the end a reader got %s; hidden files: %v; _SUCCESS: %v", got, hidden, err)
 			}

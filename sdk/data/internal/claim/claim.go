@@ -122,7 +122,8 @@ func (c Claim) read(ctx context.Context) (own entry, others []entry, _ error) {
 		return readJSON(ctx, c.Destination, filePrefix+all[i].Owner.ID, &all[i])
 	})
 	if errors.Is(err, fs.ErrPermission) {
-		err = fmt.Errorf("to take turns, an export needs permission to read %s* in its destination: %w", filePrefix, err)
+		const text = "to take turns, an export needs permission to read %s* in its destination: %w"
+		err = fmt.Errorf(text, filePrefix, err)
 	}
 	for _, e := range all {
 		if e.Owner.ID == c.Owner.ID {

@@ -144,8 +144,8 @@ func (d Destination) abortRecorded(ctx context.Context, record claim.UploadRecor
 }
 
 // abortDenied decides whether an upload may stay open. It may unless its export had begun to publish,
-// which a marker shows, and could have a request on its way that completes it. isSurplus says that the
-// upload is known never to be completed.
+// which a marker shows, and could have a request on its way that completes it. isSurplus is set for the
+// uploads of the export that is publishing, which have the same rows as its parts.
 func (d Destination) abortDenied(ctx context.Context, upload store.Upload, isSurplus bool, denied error) error {
 	const advice = "allow s3:AbortMultipartUpload in the destination"
 	if marker := MarkerOf(upload.Name); marker != "" && !isSurplus {

@@ -14,7 +14,8 @@ import (
 func TestHiddenNames_AreDeletedByRelease05(t *testing.T) {
 	deleted := regexp.MustCompile(`^\.new-part-\d{5}\.sheet\.csv-\d+$`)
 	owner := claim.Owner{ID: "123456789012"}
-	for _, name := range []string{Marker(".sheet.csv"), listName("sheet.csv"), stagedName(Part(7, ".sheet.csv"), owner)} {
+	staged := stagedName(Part(7, ".sheet.csv"), owner)
+	for _, name := range []string{Marker(".sheet.csv"), listName("sheet.csv"), staged} {
 		if !deleted.MatchString(name) || HiddenExtension(".new-"+name+"-1") != ".sheet.csv" {
 			t.Errorf("%s, or its temporary file, would stay", name)
 		}
