@@ -14,10 +14,12 @@ import (
 	"net/http/httptest"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -244,7 +246,25 @@ func (q *exportSequence) export(fault exportFault) (delayed *http.Request) {
 		}
 	}
 	q.checkSuccess()
+	q.ageClaims()
 	return delayed
+}
+
+var writtenTime = regexp.MustCompile(`"written":"[^"]+"`)
+
+// ageClaims lets some minutes pass, because Write cannot ask the cluster whether a job has ended.
+func (q *exportSequence) ageClaims() {
+	earlier := fmt.Sprintf(`"written":%q`, time.Now().Add(-5*time.Minute).Format(time.RFC3339))
+	for name, content := range q.files(".export-*") {
+		aged := []byte(writtenTime.ReplaceAllString(content, earlier))
+		if !q.isBucket() {
+			must(q.T, os.WriteFile(path.Join(q.folder, name), aged, 0o600))
+			continue
+		}
+		q.bucket.mu.Lock()
+		q.bucket.objects["out/"+name] = aged
+		q.bucket.mu.Unlock()
+	}
 }
 
 var refusals = map[exportFault]string{badValue: "/part-0", emptyInput: "has no rows", otherLayout: "one data set"}

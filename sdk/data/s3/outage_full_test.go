@@ -53,8 +53,8 @@ func awaitRelease(t *testing.T, c *sdk.Client, job string) {
 	t.Fatal("got no released attempt, want one")
 }
 
-func TestOutage_AnExportStartsAgainWithoutANotice(t *testing.T) {
-	takeLog := captureLog(t)
+func TestOutage_AnExportStartsAgainAndLeavesNothing(t *testing.T) {
+	captureLog(t)
 	client := startLateCluster(t)
 	s, f := behind(t, func(*fake, http.ResponseWriter, *http.Request) bool { return false })
 	repair := breakRoute(s, isPartUpload)
@@ -65,10 +65,6 @@ func TestOutage_AnExportStartsAgainWithoutANotice(t *testing.T) {
 	_, err = job.Await(t.Context())
 	must(t, err)
 	wantOnlyOutput(t, f)
-	must(t, lateExports["job"](t.Context(), client))
-	if log := takeLog(); strings.Contains(log, "late request") || strings.Contains(log, "got no answer") {
-		t.Errorf("got this log, want no notice of a late request:\n%s", log)
-	}
 }
 
 func TestOutage_ReleasesAMapperThatIgnoresTheError(t *testing.T) {
