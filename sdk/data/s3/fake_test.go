@@ -57,7 +57,7 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case q.Has("uploadId") && f.uploads[q.Get("uploadId")] == nil:
 		refuse(w, http.StatusNotFound, "NoSuchUpload")
 	case r.Method == http.MethodGet && q.Has("uploadId"):
-		fmt.Fprint(w, "<ListPartsResult></ListPartsResult>")
+		fmt.Fprint(w, "<ListPartsResult><Part><PartNumber>1</PartNumber></Part></ListPartsResult>")
 	case r.Method == http.MethodGet:
 		f.get(w, r, key)
 	case r.Method == http.MethodPost && q.Has("delete"):

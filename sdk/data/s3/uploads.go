@@ -59,10 +59,15 @@ func (s *store) SendUpload(ctx context.Context, upload *blobs.Upload, write func
 func (s *store) CheckUpload(ctx context.Context, upload blobs.Upload) error {
 	key := s.prefix + upload.Name
 	in := &s3.ListPartsInput{Bucket: &s.bucket, Key: &key, UploadId: &upload.ID, MaxParts: aws.Int32(1)}
-	return s.do(ctx, "list the parts of", key, func(c *s3.Client, options option) error {
-		_, err := c.ListParts(ctx, in, options)
+	var listed *s3.ListPartsOutput
+	err := s.do(ctx, "list the parts of", key, func(c *s3.Client, options option) (err error) {
+		listed, err = c.ListParts(ctx, in, options)
 		return err
 	})
+	if err == nil && len(listed.Parts) == 0 { // that is how SeaweedFS answers for an upload that has ended
+		return fmt.Errorf("the upload of s3://%s/%s has no parts: %w", s.bucket, key, fs.ErrNotExist)
+	}
+	return err
 }
 
 // CompleteUpload completes a multipart upload.
