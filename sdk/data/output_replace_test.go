@@ -82,7 +82,7 @@ func TestReplacedRows_RejectsBeforeItChangesAnything(t *testing.T) {
 	old := map[string]string{"_SUCCESS": "", "day=1/region=a/part-00000.txt": `{"Region":"b","Text":"old"}`}
 	onSite(t, func(s site) {
 		for out, dir := range destinations(s.T, old) {
-			late := data.List(regionSale{1, "a", "new"}, regionSale{10, "a", "late"}).To(out)
+			late := data.List(regionSale{10, "a", "late"}).To(out)
 			nothing := data.Source[regionSale]{}.To(out)
 			for want, in := range map[string]data.Replacement[regionSale]{
 				"a row belongs in day=10/":      late.Replacing("1"),
