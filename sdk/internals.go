@@ -42,9 +42,10 @@ type dataHooks interface {
 	// if the job does not exist yet. CodecChore returns the chore that releases it, or nil.
 	RetainEncoded(c *Client, codec Codec, job string, doc []byte) error
 	CodecChore(codec Codec) *Chore
-	// CheckResult logs the warnings about a job that a client has awaited. result points to its
-	// result, and hasData reports that its input or result can hold a source or a table.
-	CheckResult(ctx context.Context, c *Client, log *slog.Logger, job string, result any, hasData bool)
+	// CheckResult logs the warnings about a job that a client has awaited, and fails if its output
+	// is on another machine. result points to its result, and hasData reports that its input or
+	// result can hold a source or a table.
+	CheckResult(ctx context.Context, c *Client, log *slog.Logger, job string, result any, hasData bool) error
 }
 
 // dataPackage is nil unless the program imports package data.
@@ -198,6 +199,16 @@ func (internals) Tasks(unit Registrable) (tasks []unitTask) {
 		tasks = append(tasks, task)
 	}
 	return tasks
+}
+
+// FormerTasks returns an option that registers tasks together with a workflow, although none of its
+// steps runs them. They serve the stored graphs of earlier releases.
+func (internals) FormerTasks(tasks []Registrable) WorkflowOption {
+	return AnyOption(func(s *settings) {
+		for _, task := range tasks {
+			s.former = append(s.former, task.definition().cores()...)
+		}
+	})
 }
 
 // Wrap makes a new *Task call around for each attempt. run decodes the input, calls the
