@@ -196,6 +196,16 @@ func (internals) Tasks(unit Registrable) (tasks []unitTask) {
 	return tasks
 }
 
+// FormerTasks returns an option that registers tasks together with a workflow, although none of its
+// steps runs them. They serve the stored graphs of earlier releases.
+func (internals) FormerTasks(tasks []Registrable) WorkflowOption {
+	return AnyOption(func(s *settings) {
+		for _, task := range tasks {
+			s.former = append(s.former, task.definition().cores()...)
+		}
+	})
+}
+
 // Wrap makes a new *Task call around for each attempt. run decodes the input, calls the
 // handler and encodes its result.
 func (internals) Wrap(task Registrable, around func(context.Context, func(context.Context) error) error) {

@@ -107,6 +107,7 @@ type settings struct {
 	job     []JobOption
 	unset   []string // options that were explicitly set to none
 	errs    []error
+	former  []*taskCore // see internals.FormerTasks
 
 	aboutType      reflect.Type
 	namesUncertain bool // UndoUncertain or KeepUncertain

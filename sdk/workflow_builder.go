@@ -248,6 +248,9 @@ func (b *builder) finish(out anchor) (*dag.Graph, []byte, error) {
 		b.inheritQueue()
 		b.markConditions()
 	}
+	for _, core := range b.defaults.former {
+		b.addTask(core)
+	}
 	b.done = true
 	if len(b.errs) > 0 {
 		return nil, nil, errors.Join(b.errs...)
