@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
@@ -21,10 +22,6 @@ type recordCounts struct {
 	Records int64  `json:"records,omitempty"`
 	Skipped int64  `json:"skipped,omitempty"`
 	File    string `json:"file,omitempty"` // lists the skipped ones
-	// Rejected counts those of the skipped records that the mapper has rejected.
-	Rejected int64 `json:"rejected,omitempty"`
-	// Emptied is set for a job that has the notice allSkipped.
-	Emptied bool `json:"emptied,omitempty"`
 }
 
 // skippedRecord is one line of recordCounts.File.
@@ -55,8 +52,11 @@ type skipper struct {
 // it.
 func (s *skipper) skip(ctx context.Context, r *reader, cause error) (err error) {
 	var bad *format.BadRecord
-	if !errors.As(cause, &bad) || s.limit == (BadRecords{}) {
+	if !errors.As(cause, &bad) {
 		return r.broken(cause)
+	}
+	if s.limit == (BadRecords{}) {
+		return fmt.Errorf("%w (SkipBad skips such records)", r.broken(cause))
 	}
 	s.Skipped++
 	if s.limit.Max > 0 && s.Skipped > s.limit.Max {
@@ -109,23 +109,54 @@ func (s *skipper) abort() {
 	}
 }
 
-// gatherSkipped concatenates the bad records of all runs into a file with the given name, and
-// enforces the job's limit.
+// carrySkipped copies the bad records of the tables that the job reads, so that the last table of a
+// chain lists all of them, even after the others have expired.
+func (pl *planner) carrySkipped(ctx context.Context) error {
+	// The name is that of a split after the last.
+	file := &lazyFile{ctx: ctx, store: pl.store, name: pl.work.temporary("skipped-%d-%x", math.MaxInt32, sdk.Fence(ctx))}
+	defer file.abort()
+	copied := map[string]bool{} // a table may be both sides of a join
+	for _, in := range pl.source.Inputs {
+		t := in.Table
+		if t == nil || t.Skipped == 0 || copied[t.SkippedFile] {
+			continue
+		}
+		copied[t.SkippedFile] = true
+		blobs, err := Open(t.Store)
+		if err == nil {
+			_, err = copyFrom(ctx, file, blobs, strings.TrimPrefix(t.SkippedFile, store.PathIn(t.Store, "")))
+		}
+		if err != nil {
+			return t.unreadable(err)
+		}
+		pl.work.Carried.Skipped += t.Skipped
+	}
+	if len(copied) == 0 {
+		return nil
+	}
+	pl.work.Carried.File = file.name
+	return file.commit(true)
+}
+
+// gatherSkipped concatenates the carried bad records and those of all runs into a file with the given
+// name. It enforces the job's limit, which applies only to the latter.
 func gatherSkipped(
 	ctx context.Context, blobs Store, w workspace, runs []run, name string,
 ) (all recordCounts, err error) {
 	limit := w.Bad
 	var files []string
+	if w.Carried.Skipped > 0 {
+		files = append(files, w.Carried.File)
+	}
 	for _, r := range runs {
 		all.Records += r.Tally.Records
 		all.Skipped += r.Tally.Skipped
-		all.Rejected += r.Tally.Rejected
 		if r.Tally.Skipped > 0 {
 			// A worker of release 0.2 may have dropped the limit from w.
 			limit, files = cmp.Or(limit, r.Split.Work.Bad), append(files, r.Tally.File)
 		}
 	}
-	if all.Skipped == 0 {
+	if len(files) == 0 {
 		return recordCounts{}, nil
 	}
 	all.File = name
@@ -135,17 +166,13 @@ func gatherSkipped(
 	if err != nil {
 		return all, err
 	}
-	if (limit.Max > 0 && all.Skipped > limit.Max) || (limit.Share > 0 && float64(all.Skipped)/float64(all.Records) > limit.Share) {
+	exceedsMax := limit.Max > 0 && all.Skipped > limit.Max
+	exceedsShare := limit.Share > 0 && float64(all.Skipped)/float64(all.Records) > limit.Share
+	if exceedsMax || exceedsShare {
 		return all, sdk.Permanent(fmt.Errorf("%d of %d records are bad, more than SkipBad allows: %s lists them",
 			all.Skipped, all.Records, store.PathIn(w.Store, all.File)))
 	}
-	if hasEmptiedInput(runs) {
-		// Release 0.8 let a strict job pass whose records could not be decoded, so that only warns.
-		all.Emptied = all.Rejected > 0
-		if !all.Emptied {
-			sdk.Log(ctx).Warn(allSkippedText)
-		}
-	}
+	all.Skipped += w.Carried.Skipped
 	return all, nil
 }
 

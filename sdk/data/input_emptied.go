@@ -1,82 +1,85 @@
 package data
 
 import (
-	"strconv"
-
-	"github.com/fanfold/fanfold/sdk/api/mapreduce"
+	"fmt"
+	"maps"
+	"slices"
 )
 
-// A job can skip a whole input within the limit of SkipBad, and then replace an export by an empty
-// one. A task notices that only for a file that it reads whole. For the other inputs, each task
-// reports what it has kept, and the step after the map phase compares the reports.
+// A file whose format has changed can stay within the limit of SkipBad. So a job fails if it skips all
+// records of an input: its source, a side of Both, or a file. A task sees that for a file that it reads
+// whole. For the other inputs, the step after the map phase adds up the tasks' reports.
 
-const allSkippedText = "all records of a source or a file were skipped: see the list of bad records"
+// minEmptied is how many records an input must have for that, so that one bad event in a file of its
+// own can still be skipped.
+const minEmptied = 10
 
-var allSkipped = mapreduce.Input.Label("skipped", allSkippedText)
+func errEmptied(input string, records int64) error {
+	return fmt.Errorf("all %d records of %s are bad, which SkipBad does not allow: "+
+		"run the job without SkipBad to see the cause, or leave that input out", records, input)
+}
 
-// keptInputs has the inputs that a split has records of, and whether it has kept any of them. An
-// input is the job's source, a side of Both, or a file that is read in several splits.
-type keptInputs map[string]bool
+// droppedInputs has the number of skipped records of each input of a split, or someKept.
+type droppedInputs map[string]int64
 
-// newKeptInputs returns nil for a job without SkipBad, to keep the results of its tasks small.
-func newKeptInputs(limit BadRecords) keptInputs {
+const someKept = -1
+
+// newDroppedInputs returns nil for a job without SkipBad, to keep the results of its tasks small.
+func newDroppedInputs(limit BadRecords) droppedInputs {
 	if limit == (BadRecords{}) {
 		return nil
 	}
-	return keptInputs{}
+	return droppedInputs{}
 }
 
-// note adds a piece that has records.
-func (k keptInputs) note(p *piece, hasKept bool) {
-	if k == nil {
+func (d droppedInputs) add(input string, skipped int64) {
+	if skipped == someKept || d[input] == someKept {
+		d[input] = someKept
+	} else {
+		d[input] += skipped
+	}
+}
+
+// note adds a piece.
+func (d droppedInputs) note(p *piece, records, skipped int64) {
+	if d == nil {
 		return
 	}
-	side := strconv.Itoa(p.Side)
-	k[side] = k[side] || hasKept
+	if skipped < records {
+		skipped = someKept
+	}
+	source := "the source" + p.sideName()
+	d.add(source, skipped)
 	if p.isPartial() {
-		file := side + " " + p.Path
-		k[file] = k[file] || hasKept
+		d.add(p.Path+" in "+source, skipped)
 	}
 }
 
-// keptByCached returns the keptInputs of a split from the cache, which has no bad records.
-func keptByCached(limit BadRecords, pieces []piece, records int64) keptInputs {
-	if records == 0 {
-		return nil
-	}
-	kept := newKeptInputs(limit)
+// droppedByCached returns the droppedInputs of a split from the cache, which has no bad records.
+func droppedByCached(limit BadRecords, pieces []piece, records int64) droppedInputs {
+	dropped := newDroppedInputs(limit)
 	for i := range pieces {
-		kept.note(&pieces[i], true)
+		dropped.note(&pieces[i], records, 0)
 	}
-	return kept
+	return dropped
 }
 
-// hasEmptiedInput reports whether the runs have skipped all records of some input.
-func hasEmptiedInput(runs []run) bool {
-	all := keptInputs{}
+// checkKept returns an error if the runs have skipped all records of some input.
+func checkKept(runs []run) error {
+	all := droppedInputs{}
 	for i := range runs {
 		r := &runs[i]
-		if r.Kept == nil && r.Tally.Records > r.Tally.Skipped {
-			return false // a worker of release 0.8 does not say which inputs it has kept
+		if r.Dropped == nil && r.Tally.Records > r.Tally.Skipped {
+			return nil // an earlier release does not say which inputs it has kept
 		}
-		for input, hasKept := range r.Kept {
-			all[input] = all[input] || hasKept
-		}
-	}
-	for _, hasKept := range all {
-		if !hasKept {
-			return true
+		for input, skipped := range r.Dropped {
+			all.add(input, skipped)
 		}
 	}
-	return false
-}
-
-// noticeEmptied adds the notice allSkipped, unless a task has already reported one of its files.
-func noticeEmptied(c *Counters) {
-	for text := range c.Noticed {
-		if mapreduce.HasLabel(text, []string{string(mapreduce.Input) + ":skipped"}) {
-			return
+	for _, input := range slices.Sorted(maps.Keys(all)) {
+		if all[input] >= minEmptied {
+			return errEmptied(input, all[input])
 		}
 	}
-	c.Add(Counters{Noticed: map[string]int64{allSkipped: 0}})
+	return nil
 }

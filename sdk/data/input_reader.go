@@ -68,75 +68,38 @@ func isText(name string) bool {
 // reader reads the records of a piece.
 type reader struct {
 	Rows
-	piece    *piece
-	input    *input               // nil for lists, tables and whole files
-	text     *textformat.Position // nil unless the input is text
-	n        int64                // records so far
-	rejected int64                // those of them that the mapper has rejected
-
-	list    *format.Decoder // nil unless the input is a list
-	notices fieldloss.Boundary
+	piece *piece
+	input *input               // nil for lists, tables and whole files
+	text  *textformat.Position // nil unless the input is text
+	n     int64                // records so far
+	list  *format.Decoder      // nil unless the input is a list
 }
 
-// inputName names the piece's source in a notice. The sides of Both are A and B, as in Either.
-func (p *piece) inputName() string {
+// sideName names the piece's side of Both, after a space. The sides are A and B, as in Either.
+func (p *piece) sideName() string {
 	var sides []string
 	for side, path := 0, p.Side; path > 0; {
 		side, path = cutSide(path)
 		sides = append(sides, "AB"[side-1:side])
 	}
-	name := strings.TrimSpace(baseFormat(p.Format) + " input " + strings.Join(sides, "."))
-	return strings.TrimSpace(name + " " + p.Source)
+	return strings.TrimRight(" "+strings.Join(sides, "."), " ")
 }
 
-// noticeFields reports the fields that the records so far have not filled. skipped of them were bad.
-func (r *reader) noticeFields(skipped int64) {
+// noteFields notes how the records so far have filled their fields, for checkMapped.
+func (r *reader) noteFields(ctx context.Context) {
 	p := r.piece
-	file := fieldloss.File{Boundary: r.notices, Path: p.Path, Partial: p.isPartial()}
-	if r.input == nil { // the piece may be a single record, and no read option could be wrong
-		skipped -= r.rejected
-	}
-	if skipped > 0 && skipped == r.n {
-		file.AllSkipped()
-	}
-	if csv, ok := r.Rows.(*textformat.CSV); ok {
-		file.EmptyCells(csv.EmptyCells())
-	}
+	input := fieldloss.In(ctx).At(strings.TrimSpace(baseFormat(p.Format) + " input" + p.sideName() + " " + p.Source))
 	if r.text != nil {
-		file.Decoded(&r.text.Decoder)
+		input.Decoded(&r.text.Decoder)
 	} else if r.list != nil {
-		r.notices.Decoded(r.list, nil)
+		input.Decoded(r.list)
 	} else if rows, ok := r.Rows.(fieldloss.Reporting); ok {
-		rows.Report(file)
+		rows.Report(input, p.Path)
 	}
-}
-
-// retract keeps the current record out of what noticeFields reports.
-func (r *reader) retract() {
-	if r.list != nil {
-		r.list.Retract()
-	} else if rows, ok := r.Rows.(format.Retractable); ok {
-		rows.Retract()
-	}
-}
-
-func (r *reader) openList() {
-	r.list = new(format.Decoder)
-	var check fieldloss.Check
-	r.Rows = &items{count: len(r.piece.Items), get: func(i int, v any) error {
-		if i == 0 {
-			check = r.notices.Values(reflect.TypeOf(v).Elem(), fieldloss.Decoded)
-		}
-		err := r.list.JSON(r.piece.Items[i], v)
-		if err == nil && check != nil {
-			check(reflect.ValueOf(v).Elem())
-		}
-		return err
-	}}
 }
 
 func open(ctx context.Context, p *piece) (_ *reader, err error) {
-	r := &reader{piece: p, notices: fieldloss.In(ctx).At(p.inputName())}
+	r := &reader{piece: p}
 	switch p.Format {
 	case "files":
 		r.Rows = &items{count: 1, get: func(_ int, v any) error {
@@ -144,9 +107,10 @@ func open(ctx context.Context, p *piece) (_ *reader, err error) {
 			return nil
 		}}
 	case "list":
-		r.openList()
+		r.list = new(format.Decoder)
+		r.Rows = &items{count: len(p.Items), get: func(i int, v any) error { return r.list.JSON(p.Items[i], v) }}
 	case "table":
-		r.Rows, err = openRows(ctx, p, r.notices)
+		r.Rows, err = openRows(ctx, p)
 	default:
 		err = r.openFile(ctx)
 	}
@@ -278,11 +242,10 @@ type tableRows struct {
 	set  func(v any, key, value []byte) error
 	keys *codec.Codec // nil until the rows are known to fit the mapper's type
 
-	stored  codec.RowTypes
-	notices fieldloss.Boundary
+	stored codec.RowTypes
 }
 
-func openRows(ctx context.Context, p *piece, notices fieldloss.Boundary) (*tableRows, error) {
+func openRows(ctx context.Context, p *piece) (*tableRows, error) {
 	store, err := Open(p.Path)
 	if err != nil {
 		return nil, err
@@ -291,7 +254,7 @@ func openRows(ctx context.Context, p *piece, notices fieldloss.Boundary) (*table
 	if err != nil {
 		return nil, cannotRead(ctx, err)
 	}
-	return &tableRows{from: spill.NewMerger([]*spill.Cursor{c}), stored: p.RowTypes, notices: notices}, nil
+	return &tableRows{from: spill.NewMerger([]*spill.Cursor{c}), stored: p.RowTypes}, nil
 }
 
 func (r *tableRows) Next() (bool, error) {
@@ -308,7 +271,7 @@ func (r *tableRows) Next() (bool, error) {
 func (r *tableRows) Read(v any) error {
 	if r.set == nil {
 		row, ok := v.(interface {
-			reader(codec.RowTypes, fieldloss.Boundary) (func(v any, key, value []byte) error, codec.Adapter)
+			reader(codec.RowTypes) (func(v any, key, value []byte) error, codec.Adapter)
 			keyCodec() *codec.Codec
 		})
 		if !ok {
@@ -316,7 +279,7 @@ func (r *tableRows) Read(v any) error {
 		}
 		// The first row was read before its type was known.
 		var adapt codec.Adapter
-		r.set, adapt = row.reader(r.stored, r.notices)
+		r.set, adapt = row.reader(r.stored)
 		adapt(r.row)
 		if r.row.Invalid == nil {
 			r.row.Invalid = r.row.ConvertRecord()
@@ -343,9 +306,7 @@ func (r *tableRows) describeKey() string {
 // errDecode marks a row that does not fit its Go type. Retrying cannot help.
 var errDecode = errors.New("cannot decode the rows of the table")
 
-func (r *Row[K, V]) reader(
-	stored codec.RowTypes, notices fieldloss.Boundary,
-) (func(v any, key, value []byte) error, codec.Adapter) {
+func (r *Row[K, V]) reader(stored codec.RowTypes) (func(v any, key, value []byte) error, codec.Adapter) {
 	keys, values := codec.ForKey[K](), codec.ForValue[V]()
 	return func(v any, key, value []byte) error {
 		row := v.(*Row[K, V])
@@ -353,7 +314,7 @@ func (r *Row[K, V]) reader(
 			return err
 		}
 		return values.Read(value, &row.Value)
-	}, codec.AdapterOf(keys.Untyped, values.Untyped, stored, notices)
+	}, codec.AdapterOf(keys.Untyped, values.Untyped, stored)
 }
 
 func (r *Row[K, V]) keyCodec() *codec.Codec { return codec.ForKey[K]().Untyped }

@@ -31,12 +31,12 @@ func wantError(t *testing.T, err error, want string) {
 func TestBadRecords_FailOrAreSkippedAndListed(t *testing.T) {
 	store(t)
 	good := strings.Repeat("{\"count\":1}\n", 49)
-	source := data.JSONLines[sale](texts(t, map[string]string{"a": good + good + "{\"count\":\"x\"}\n" + "{}\n"}))
+	source := data.JSONLines[sparseSale](texts(t, map[string]string{"a": good + good + "{\"count\":\"x\"}\n" + "{}\n"}))
 	source.SplitBytes = 400
 	wantError(t, try(t, source), "a, line 99, column count: expected a number")
 	wantError(t, try(t, source.SkipBad(data.BadRecords{Share: 0.009})), "1 of 100 records are bad")
 	wantError(t, try(t, source.And(source).SkipBad(data.BadRecords{Max: 1})), "2 of 200 records are bad")
-	table, out := sdktest.Run(t, seen[sale](), source.SkipBad(data.BadRecords{Share: 0.01})), t.TempDir()
+	table, out := sdktest.Run(t, seen[sparseSale](), source.SkipBad(data.BadRecords{Share: 0.01})), t.TempDir()
 	files, err := table.Write(t.Context(), out, data.AsCSV)
 	if err != nil || table.Rows != 2 || table.Skipped != 1 || files[len(files)-1].Skipped != 1 {
 		t.Fatalf("%+v, %+v, %v", table, files, err)

@@ -74,7 +74,5 @@ func (s *skipper) reject(ctx context.Context, from *reader, cause error, hasEmit
 	case s.limit == BadRecords{}:
 		return from.broken(fmt.Errorf("%w (the mapper rejected the record: use SkipBad to skip such records)", cause))
 	}
-	from.rejected++
-	from.retract()
 	return s.skip(ctx, from, &format.BadRecord{Err: cause})
 }

@@ -56,12 +56,12 @@ func (s site) wantSkipped(table data.Stored, n int64, listed string) {
 }
 
 func TestReject_IsSkippedAndListedForEachJobAndSource(t *testing.T) {
-	counts := data.ReduceByKey("counts", rejectBad, addInts).Strict()
+	counts := data.ReduceByKey("counts", rejectBad, addInts)
 	sorted := data.Sort("sorted", rejectBad)
-	rows := data.ReduceByKey("rows", rejectBadRow, addInts).Strict()
+	rows := data.ReduceByKey("rows", rejectBadRow, addInts)
 	names := data.Map("names", func(ctx context.Context, f data.File, emit func(string)) error {
 		return rejectBad(ctx, filepath.Base(f.Path), func(name string, _ int) { emit(name) })
-	}).Strict()
+	})
 	match := func(_ context.Context, _ string, l, r int, emit func(int)) error {
 		emit(l + r)
 		return nil

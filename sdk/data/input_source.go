@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"io"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
@@ -52,12 +54,13 @@ func Lines(pattern string) Source[string] { return source[string]("lines", patte
 
 // CSV returns a source of the rows of CSV files with a header line. T is a map[string]string or a
 // struct. Columns are matched to fields by JSON name, or else by field name, ignoring case. Extra
-// columns are ignored, and a missing column is an error. Quoted fields may contain line breaks.
+// columns are ignored, and a missing column is an error. So is an empty cell, unless its field is a
+// pointer, slice, map or string, or has omitempty. Quoted fields may contain line breaks.
 // It reads TSV too, and Hive-style directories such as year=2024 are columns. See [ReadOptions].
 func CSV[T any](pattern string) Source[T] { return source[T]("csv", pattern) }
 
 // JSONLines returns a source of the documents in JSON Lines (NDJSON) files. Empty lines are
-// skipped.
+// skipped. A null or an absent member is like an empty cell of [CSV].
 func JSONLines[T any](pattern string) Source[T] { return source[T]("jsonl", pattern) }
 
 // Files returns a source of whole files, which the mapper opens.
@@ -175,12 +178,15 @@ type Items struct {
 // IsZero reports whether there are no items, which omits them from the JSON of other sources.
 func (i Items) IsZero() bool { return i.of == nil && i.doc == nil }
 
-// MarshalJSON encodes the items as a JSON array.
+// MarshalJSON encodes the items as a JSON array. It fails if they would lose a field.
 func (i Items) MarshalJSON() ([]byte, error) {
 	if i.of == nil {
 		return json.Marshal(i.doc)
 	}
 	doc, err := json.Marshal(i.of)
+	if check := fieldloss.Values(reflect.TypeOf(i.of), fieldloss.Passed); err == nil && check != nil {
+		err = check(reflect.ValueOf(i.of))
+	}
 	return withoutNotices(doc, i.of), err
 }
 
@@ -193,8 +199,8 @@ func (i *Items) UnmarshalJSON(doc []byte) error {
 // ReadOptions describes text files that [Lines], [JSONLines] or [CSV] cannot recognize on their
 // own. The zero value of each field selects its default. See [Source.With].
 type ReadOptions struct {
-	// Encoding is utf-8, utf-16le, utf-16be, or a single-byte encoding such as windows-1252. A byte
-	// order mark takes precedence. By default, lines and cells keep their bytes.
+	// Encoding is a name such as utf-16le, windows-1252 or shift_jis. A byte order mark takes
+	// precedence. By default, lines keep their bytes, and cells and JSON must be UTF-8.
 	Encoding string `json:"encoding,omitempty"`
 	// SkipLines is the number of lines to ignore at the start of each file.
 	SkipLines int `json:"skip_lines,omitempty"`
@@ -218,18 +224,21 @@ type ReadOptions struct {
 	NoQuotes bool `json:"no_quotes,omitempty"`
 	// StrictQuotes applies the quoting of CSV to a TSV file, where a stray quote is otherwise text.
 	StrictQuotes bool `json:"strict_quotes,omitempty"`
-	// SkipBlankRows ignores rows of nothing but delimiters and spaces. That is the default, except
-	// in a file with one column.
+	// SkipBlankRows ignores rows of nothing but delimiters and spaces. That is the default if
+	// the file has several columns, and some field needs a value.
 	SkipBlankRows bool `json:"skip_blank_rows,omitempty"`
 	// KeepBlankRows reads such rows as records of nulls.
 	KeepBlankRows bool `json:"keep_blank_rows,omitempty"`
-	// StrictHeader fails the job if a column that is read appears more than once. By default that
-	// is a warning in the job's log: a struct gets the first such column, and a map the last.
-	StrictHeader bool `json:"strict_header,omitempty"`
 }
 
 func (o *ReadOptions) internal() format.Options {
 	return format.Options(*cmp.Or(o, new(ReadOptions)))
+}
+
+// identity encodes the options for the key of a cached result.
+func (o *ReadOptions) identity() []byte {
+	doc, _ := json.Marshal(o) // they come from JSON
+	return doc
 }
 
 // With returns a copy of the source whose text files are read with the given options. Invalid
@@ -261,7 +270,8 @@ type BadRecords struct {
 }
 
 // SkipBad returns a copy of the source that skips bad records. The limit is for the whole job,
-// including any source that this one is united with. [Stored.Skipped] reports the records.
+// including any source that this one is united with. [Stored.Skipped] reports the records. The job
+// still fails if a file or a source has ten or more records, and all are bad.
 func (s Source[In]) SkipBad(limit BadRecords) Source[In] {
 	s.Bad = limit
 	return s

@@ -102,6 +102,12 @@ type sale struct {
 	Note  string
 }
 
+// sparseSale may lack any value.
+type sparseSale struct {
+	City  string `json:"city,omitempty"`
+	Count *int   `json:"count,omitempty"`
+}
+
 func TestCSV_ReadsRowsByTheirHeader(t *testing.T) {
 	var text strings.Builder
 	want := map[string]int{}
@@ -123,7 +129,7 @@ func TestCSV_ReadsRowsByTheirHeader(t *testing.T) {
 			t.Errorf("in splits of %d bytes: %.2000s", size, diff)
 		}
 	}
-	if diff := cmp.Diff(map[string]int{`{"city":"Rom","count":0,"price":1.5,"Note":""}`: 1}, read(t, data.CSV[sale](dir+"/b.csv"))); diff != "" {
+	if diff := cmp.Diff(map[string]int{`{"city":"Rom"}`: 1}, read(t, data.CSV[sparseSale](dir+"/b.csv"))); diff != "" {
 		t.Error(diff)
 	}
 	asMap := map[string]int{`{"city":"Rom","count":"","note":"","price":"1.5"}`: 1}
@@ -135,12 +141,12 @@ func TestCSV_ReadsRowsByTheirHeader(t *testing.T) {
 func TestJSONLines_List_Files_AndMore(t *testing.T) {
 	dir := texts(t, map[string]string{"a.jsonl": "{\"city\":\"Ulm\",\"count\":2}\n\n{\"city\":\"Bonn\"}", "sub/b.jsonl": `{"count":7}`})
 	want := map[string]int{
-		`{"city":"Ulm","count":2,"price":0,"Note":""}`: 1, `{"city":"Bonn","count":0,"price":0,"Note":""}`: 1, `{"city":"","count":7,"price":0,"Note":""}`: 1,
+		`{"city":"Ulm","count":2}`: 1, `{"city":"Bonn"}`: 1, `{"count":7}`: 1,
 	}
-	if diff := cmp.Diff(want, read(t, data.JSONLines[sale](dir))); diff != "" {
+	if diff := cmp.Diff(want, read(t, data.JSONLines[sparseSale](dir))); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff(want, read(t, data.JSONLines[sale](dir+"/a.jsonl").And(data.JSONLines[sale](dir+"/sub")))); diff != "" {
+	if diff := cmp.Diff(want, read(t, data.JSONLines[sparseSale](dir+"/a.jsonl").And(data.JSONLines[sparseSale](dir+"/sub")))); diff != "" {
 		t.Error(diff)
 	}
 	if diff := cmp.Diff(map[string]int{"7": 2, "8": 1}, read(t, data.List(7, 8, 7))); diff != "" {
@@ -149,8 +155,8 @@ func TestJSONLines_List_Files_AndMore(t *testing.T) {
 	if diff := cmp.Diff(map[string]int{fmt.Sprintf(`{"path":%q,"size":11}`, dir+"/sub/b.jsonl"): 1}, read(t, data.Files(dir+"/s*/?.jsonl"))); diff != "" {
 		t.Error(diff)
 	}
-	both := read(t, data.Both(data.List("x"), data.JSONLines[sale](dir+"/sub")))
-	if diff := cmp.Diff(map[string]int{`{"a":"x"}`: 1, `{"b":{"city":"","count":7,"price":0,"Note":""}}`: 1}, both); diff != "" {
+	both := read(t, data.Both(data.List("x"), data.JSONLines[sparseSale](dir+"/sub")))
+	if diff := cmp.Diff(map[string]int{`{"a":"x"}`: 1, `{"b":{"count":7}}`: 1}, both); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -173,7 +179,7 @@ func TestSource_OfWhatIsWrongSaysSo(t *testing.T) {
 		"no file matches":                         try(t, data.Lines(dir+"/*.text")),
 		"no file matches " + dir + "/none":        try(t, data.Lines(dir+"/none/*")),
 		"zip archive":                             try(t, data.Lines(dir+"/wide")),
-		dir + "/bad.jsonl, line 2: invalid JSON":  try(t, data.JSONLines[sale](dir+"/bad.jsonl")),
+		dir + "/bad.jsonl, line 2: invalid JSON":  try(t, data.JSONLines[sparseSale](dir+"/bad.jsonl")),
 		"no column city, count, price, Note":      try(t, data.CSV[sale](dir+"/a.csv")),
 		": unexpected EOF":                        try(t, data.Lines(dir+"/short.gz")),
 		"no package for gs:// is in this program": try(t, data.Lines("gs://bucket/x")),

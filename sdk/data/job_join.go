@@ -8,7 +8,6 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
@@ -17,7 +16,8 @@ import (
 // Join declares an inner join of the two sources of [Both], in one shuffle. left and right are their
 // mappers, which choose the key, and may filter and project. match is called for each pair of a
 // left and a right value with equal keys, and must not modify them. Its rows are stored as by
-// [Group]. Unlike in SQL, nil keys match each other; a notice counts those pairs.
+// [Group]. As in SQL, a null key matches nothing: a nil pointer or a type like sql.NullInt64, also as
+// a field of the key.
 //
 // No key has to fit in memory: its right values are streamed, and its left values spill to a
 // temporary file. Put the side with fewer values for each key on the left.
@@ -95,6 +95,7 @@ type joiner[K, L, R, Out any] struct {
 
 	ctx      context.Context
 	key      K
+	null     bool // the key matches nothing
 	emit     func(Out)
 	lefts    spill.List
 	sawRight bool
@@ -108,12 +109,8 @@ type joiner[K, L, R, Out any] struct {
 func (j *joiner[K, L, R, Out]) reduce(ctx context.Context, key K, values iter.Seq[Either[L, R]], emit func(Out)) error {
 	j.ctx, j.key, j.emit, j.sawRight = ctx, key, emit, false
 	defer j.lefts.Clear()
-	before := j.pairs
+	j.null = j.isNull != nil && j.isNull(reflect.ValueOf(&j.key).Elem())
 	values(j.yield)
-	if j.isNull != nil && j.pairs > before && j.isNull(reflect.ValueOf(&j.key).Elem()) {
-		const text = "pairs have matched on a null key, which they would not in SQL: emit no null keys on one side"
-		fieldloss.In(ctx).At("Join").About(mapreduce.Key, "null", text, int64(j.pairs-before))
-	}
 	if j.err == nil && j.outer && !j.sawRight {
 		return j.pair(nil)
 	}
@@ -124,6 +121,10 @@ func (j *joiner[K, L, R, Out]) add(v Either[L, R]) (more bool) {
 	switch {
 	case v.A != nil && j.sawRight, v.A == nil && v.B == nil:
 		j.err = sdk.Permanent(errors.New("the join was planned or mapped by other code: submit the job again"))
+	case j.null && j.outer:
+		j.err = j.match(j.ctx, j.key, v.A, v.B, j.emit)
+	case j.null:
+		return false
 	case v.A != nil:
 		if j.encoded, j.err = j.codec.Append(j.encoded[:0], unsafe.Pointer(v.A)); j.err == nil {
 			j.err = j.lefts.Add(j.encoded)

@@ -11,7 +11,6 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/valuecache"
@@ -60,12 +59,13 @@ func loadLookupTable[K comparable, V any](ctx context.Context, from Table[K, V])
 		t.byKey, err = Lookup(ctx, from)
 		return t, err
 	}
-	notices := fieldloss.In(ctx).At("lookup")
-	t.keys.NoticeMatching(notices)
+	if err := t.keys.CheckMatching(); err != nil {
+		return t, sdk.Permanent(err)
+	}
 	t.byEncoding, err = loadRows(ctx, from, func(key K) (string, error) {
 		if isNull != nil && isNull(reflect.ValueOf(key)) {
 			const text = "the table has a null key, which matches null, unlike in SQL: leave out its row"
-			notices.About(mapreduce.Key, "null", text, 0)
+			fieldloss.In(ctx).At("lookup").Add(text, 0)
 		}
 		return t.encode(key)
 	})
@@ -78,7 +78,9 @@ func loadLookupTable[K comparable, V any](ctx context.Context, from Table[K, V])
 // It is an error if a key has several rows. A Go map compares pointers by address and times by zone
 // too, so such keys cause a notice.
 func Lookup[K comparable, V any](ctx context.Context, t Table[K, V]) (map[K]V, error) {
-	fieldloss.In(ctx).At("lookup").CheckMapKey(reflect.TypeFor[K]())
+	if err := fieldloss.CheckMapKey(reflect.TypeFor[K]()); err != nil {
+		return nil, sdk.Permanent(err)
+	}
 	return loadRows(ctx, t, func(key K) (K, error) { return key, nil })
 }
 

@@ -69,6 +69,9 @@ func (p *program) collectParts(ctx context.Context, runs []run) (Stored, error) 
 	if err != nil {
 		return Stored{}, err
 	}
+	if err := checkMapped(runs); err != nil {
+		return Stored{}, err
+	}
 	return p.finish(ctx, partsOf(runs, skipped))
 }
 
@@ -84,14 +87,9 @@ func skippedNameOf(runs []run) string {
 
 func partsOf(runs []run, skipped recordCounts) []reduceOutput {
 	parts := make([]reduceOutput, len(runs))
-	splits := countSplits(runs)
 	for i, r := range runs {
 		parts[i] = reduceOutput{Work: r.Split.Work, Part: r.Part, Stats: r.Stats, RowTypes: r.RowTypes}
 		parts[i].Work.Skipped = skipped
-		parts[i].Work.Splits = splits
-	}
-	if len(parts) > 0 {
-		parts[0].Work.Gaps = gapsOf(runs)
 	}
 	return parts
 }

@@ -132,6 +132,7 @@ func orderBy[V any, O comparable](by func(V) O) (*codec.Codec, func(value *V) fu
 // range-partitioned by sampling the input, so the mapper is also called for the sampled records.
 //
 // A key's field with the tag fanfold:"desc" sorts in descending order, here and in any other job.
+// Sort panics for a key that would sort by the text of a marshaler, such as a big.Int.
 func Sort[In any, K comparable, V any](name string,
 	each func(ctx context.Context, in In, emit func(K, V)) error, opts ...sdk.WorkflowOption,
 ) *Reduction[In, K, V, V] {

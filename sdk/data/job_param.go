@@ -7,12 +7,10 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
@@ -45,27 +43,12 @@ func PreparedParam[P, T any](name string, prepare func(ctx context.Context, valu
 		if err := jsontype.Unmarshal(doc, &value); err != nil {
 			return nil, sdk.Permanent(err)
 		}
-		noticeArgument(ctx, name, doc, &value)
+		if err := new(format.Decoder).Lacks(doc, reflect.TypeFor[P]()); err != nil {
+			return nil, sdk.Permanent(err)
+		}
 		prepared, err := prepare(ctx, value)
 		return &prepared, err
 	}}}
-}
-
-// noticeArgument reports what an argument may have lost on its way. value points to its decoded form.
-//
-//go:noinline
-func noticeArgument(ctx context.Context, name string, doc []byte, value any) {
-	notices := fieldloss.In(ctx).At("parameter " + name)
-	v := reflect.ValueOf(value).Elem()
-	if check := notices.Values(v.Type(), fieldloss.Decoded); check != nil {
-		check(v)
-	}
-	// encoding/json does not tell which fields it has filled.
-	var d format.Decoder
-	hasFields := strings.Contains(jsontype.Shape(v.Type()), `{"`)
-	if hasFields && d.JSON(doc, reflect.New(v.Type()).Interface()) == nil {
-		notices.Decoded(&d, nil)
-	}
 }
 
 // Is returns a value of the parameter, for [Source.Given].
@@ -190,7 +173,7 @@ func (p *param) get(ctx context.Context) (any, error) {
 // noticeError records an error of Get. Only a task that ignores it succeeds and reports the notice.
 func (t *taskParams) noticeError(p *param, err error) {
 	text := "a mapper or reducer has ignored the error of Get: " + err.Error()
-	fieldloss.In(t.ctx).At("parameter "+p.name).About(mapreduce.Parameter, p.name, text, 0)
+	fieldloss.In(t.ctx).At("parameter "+p.name).Add(text, 0)
 	if !sdkInternals.IsPermanent(err) {
 		t.unavailable.Store(true)
 	}

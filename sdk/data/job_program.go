@@ -43,8 +43,6 @@ type program struct {
 	reuse      *Reuse // nil if there is no cache
 	partitions int    // 0 chooses by the size of the map output
 	mapping    []sdk.EachOption
-	strict     bool
-	accepted   []string // labels of notices
 }
 
 // kind names the function that has declared a program.
@@ -68,6 +66,24 @@ func (p *program) reduces() bool {
 func (p *program) reject(setting string, kinds ...kind) {
 	if slices.Contains(kinds, p.kind) {
 		panic(fmt.Sprintf("data: %s does not apply to the %s %s", setting, p.kind, p.name))
+	}
+}
+
+// checkKeys panics if the job would sort or join by something else than the values of its keys.
+//
+//go:noinline
+func (p *program) checkKeys() {
+	var err error
+	switch {
+	case p.kind == kindSort:
+		err = p.keys.CheckOrder()
+	case p.kind == kindJoin:
+		err = p.keys.CheckMatching()
+	case p.order != nil:
+		err = p.order.CheckOrder()
+	}
+	if err != nil {
+		panic(fmt.Sprintf("data: %s: %v", p.name, err))
 	}
 }
 
@@ -130,9 +146,10 @@ func (f *userFuncs[In, K, V, Out]) newProgram(name string, kind kind) *program {
 // declare builds the workflow that runs p with f. It takes ownership of p.
 func (f *userFuncs[In, K, V, Out]) declare(p *program, opts []sdk.WorkflowOption) *Reduction[In, K, V, Out] {
 	p.loops = f
+	p.checkKeys()
 	workflow := sdk.NewWorkflow(p.name, func(in sdk.Ref[Source[In]]) sdk.Ref[Table[K, Out]] {
 		return recast[Table[K, Out]](p.addSteps(recast[sourceSpec](in)))
-	}, withRetry(opts)...)
+	}, append(withRetry(opts), p.formerGate())...)
 	return &Reduction[In, K, V, Out]{Workflow: workflow, program: p, funcs: f, options: opts}
 }
 
@@ -149,12 +166,10 @@ func (p *program) addSteps(in sdk.Ref[sourceSpec]) sdk.Ref[Stored] {
 	mapping := append([]sdk.EachOption{sdk.StepName("map")}, p.mapping...)
 	if p.kind == kindMap { // its tasks have their own names, since a deploy may turn a Sort into a Map
 		parts := sdk.Each(splits, ownTask(p.name+".rows", p.mapSplit), mapping...)
-		finishing := addGate(p, parts, func(runs []run) []reduceOutput { return partsOf(runs, recordCounts{}) })
-		return sdk.Then(parts, ownTask(p.name+".collect", p.collectParts), finishing...)
+		return sdk.Then(parts, ownTask(p.name+".collect", p.collectParts), sdk.StepName("finish"))
 	}
 	runs := sdk.Each(splits, ownTask(p.name+".map", p.mapSplit), mapping...)
 	partitions := sdk.Then(runs, ownTask(p.name+".shuffle", p.shuffle), sdk.StepName("shuffle"))
 	parts := sdk.Each(partitions, ownTask(p.name+".reduce", p.reducePartition), sdk.StepName("reduce"))
-	finishing := addGate(p, parts, func(made []reduceOutput) []reduceOutput { return made })
-	return sdk.Then(parts, ownTask(p.name+".finish", p.finish), finishing...)
+	return sdk.Then(parts, ownTask(p.name+".finish", p.finish), sdk.StepName("finish"))
 }

@@ -144,7 +144,7 @@ func (r *Reduction[In, K, V, Out]) exported(name string, o *output) *sdk.Workflo
 	return sdk.NewWorkflow(name, func(in sdk.Ref[Route[In]]) sdk.Ref[[]File] {
 		folder := sdk.Pick(in, func(r *Route[In]) *string { return &r.To })
 		table := sdk.Then(sdk.Pick(in, func(r *Route[In]) *Source[In] { return &r.From }), r.Workflow)
-		return o.addSteps(name, r.program.checkedFor(o, name, recast[Stored](table)), folder)
+		return o.addSteps(name, recast[Stored](table), folder)
 	}, withRetry(r.options)...)
 }
 

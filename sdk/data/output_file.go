@@ -80,7 +80,7 @@ func (o *output) writeFile(ctx context.Context, d export.Destination, p partitio
 	case o.copiesLines(p):
 		err = o.writeLines(ctx, p, counted)
 	default:
-		err = o.encode(p, records, counted, o.checkRows(ctx))
+		err = o.encode(p, records, counted, nil)
 	}
 	if err != nil {
 		return partFile{}, err

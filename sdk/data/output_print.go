@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"reflect"
@@ -90,8 +91,8 @@ func rowPrinter(to *bufio.Writer, layout Layout, keys, values columnPrinter) fun
 				doc, err = values.json(append(doc, `,"value":`...), value)
 				doc = append(doc, '}')
 			}
-			if !utf8.Valid(doc) {
-				doc = bytes.ToValidUTF8(doc, []byte(`\ufffd`))
+			if err == nil && !utf8.Valid(doc) {
+				err = errors.New("it has bytes that are not UTF-8, which JSON cannot hold: print lines or CSV")
 			}
 			if err == nil {
 				_, err = to.Write(append(doc, '\n'))
@@ -99,17 +100,14 @@ func rowPrinter(to *bufio.Writer, layout Layout, keys, values columnPrinter) fun
 			return err
 		}
 	}
-	cells := append(keys.columns, values.columns...)
-	export.RenameKeys(cells, len(keys.columns))
-	write := export.CellWriter(to, export.Layout(layout), cells)
-	return func(key, value []byte) (err error) {
-		if cells, err = keys.cells(cells[:0], key); err == nil {
-			cells, err = values.cells(cells, value)
-		}
-		if err != nil {
+	names := append(keys.columns, values.columns...)
+	export.RenameKeys(names, len(keys.columns))
+	cells, write := export.CellWriter(to, export.Layout(layout), names)
+	return func(key, value []byte) error {
+		if err := cmp.Or(keys.cells(cells, key), values.cells(cells, value)); err != nil {
 			return err
 		}
-		return write(cells)
+		return write()
 	}
 }
 
@@ -117,7 +115,7 @@ func rowPrinter(to *bufio.Writer, layout Layout, keys, values columnPrinter) fun
 type columnPrinter struct {
 	schema  string
 	columns []string
-	cells   func(to []string, stored []byte) ([]string, error)
+	cells   func(to *format.Cells, stored []byte) error
 	json    func(to, stored []byte) ([]byte, error) // nil for NoKey
 }
 
@@ -134,25 +132,26 @@ func printerFor(name, column string) (columnPrinter, error) {
 			return columnPrinter{}, err
 		}
 		p := rowcodec.Printer{Type: t, Key: column == "key"}
-		return columnPrinter{schema, p.Columns(column), p.AppendCells, p.AppendJSON}, nil
+		return columnPrinter{schema, p.Columns(column), p.AddCells, p.AppendJSON}, nil
 	}
 	switch {
 	case shortForms[name] != nil && (column == "value" || (name != "bytes" && name[0] != '[')):
 		return shortForms[name](column), nil
 	case name == "none" && column == "key":
 		return columnPrinter{schema: codec.ForKey[NoKey]().Untyped.Schema,
-			cells: func(to []string, stored []byte) ([]string, error) { return to, checkEmpty(stored) }}, nil
+			cells: func(_ *format.Cells, stored []byte) error { return checkEmpty(stored) }}, nil
 	case name == "none":
 		return columnPrinter{
-			cells: func(to []string, stored []byte) ([]string, error) { return to, checkEmpty(stored) },
+			cells: func(_ *format.Cells, stored []byte) error { return checkEmpty(stored) },
 			json:  func(to, stored []byte) ([]byte, error) { return append(to, "{}"...), checkEmpty(stored) },
 		}, nil
 	case name == codec.JSONType && column == "value":
 		return columnPrinter{
 			columns: []string{column},
-			cells: func(to []string, doc []byte) ([]string, error) {
+			cells: func(to *format.Cells, doc []byte) error {
 				text, err := rowcodec.Cell(doc)
-				return append(to, text), cmp.Or(checkJSON(doc), err)
+				to.Add(text, false)
+				return cmp.Or(checkJSON(doc), err)
 			},
 			json: func(to, doc []byte) ([]byte, error) { return append(to, doc...), checkJSON(doc) },
 		}, nil
@@ -180,15 +179,14 @@ func shortForm[T any](column string) columnPrinter {
 		c = codec.ForKey[T]()
 	}
 	current := reflect.ValueOf(v).Elem()
-	text := export.TextOf(current.Type())
+	add := export.CellAdder(format.Field{Type: current.Type()})
 	return columnPrinter{
 		columns: []string{column},
-		cells: func(to []string, stored []byte) ([]string, error) {
+		cells: func(to *format.Cells, stored []byte) error {
 			if err := c.Read(stored, v); err != nil {
-				return to, err
+				return err
 			}
-			cell, err := text(current)
-			return append(to, cell), err
+			return add(to, current)
 		},
 		json: func(to, stored []byte) ([]byte, error) {
 			if current.Kind() == reflect.String {

@@ -3,6 +3,7 @@ package data_test
 import (
 	"context"
 	"encoding/json"
+	"iter"
 	"math"
 	"net/netip"
 	"os"
@@ -25,9 +26,14 @@ func printed(t *testing.T, table data.Stored, layout data.Layout, limit int64) s
 }
 
 func tableOf[K comparable, V any](t *testing.T, rows ...data.Row[K, V]) data.Table[K, V] {
-	return sdktest.Run(t, data.Sort("rows", func(_ context.Context, i int, emit func(K, V)) error {
+	return sdktest.Run(t, data.Group("rows", func(_ context.Context, i int, emit func(K, V)) error {
 		for _, row := range rows {
 			emit(row.Key, row.Value)
+		}
+		return nil
+	}, func(_ context.Context, _ K, values iter.Seq[V], emit func(V)) error {
+		for v := range values {
+			emit(v)
 		}
 		return nil
 	}).Partitions(1), data.List(0))
@@ -77,8 +83,12 @@ func TestPrint_NeedsNoGoTypes(t *testing.T) {
 	}
 	printsAsWritten(t, `say "hi", é\`, -1, 0, math.MaxInt64)
 	printsAsWritten(t, key{Base{"e\x00u"}, time.Unix(1e9, 0).UTC(), new(int16(-2)), [2]bool{true}, netip.MustParseAddr("192.0.2.1"), 0.3},
-		value{1, 1e6, 0.1, []byte("x"), map[string][]int64{"a": {1}}, &value{N: 2}, "text", 5}, value{})
+		value{1, 1e6, 0.1, []byte("x"), map[string][]int64{"a": {1}}, &value{N: 2}, "text", 0}, value{})
 	printsAsWritten(t, key{}, 1)
+	if got, want := printed(t, tableOf(t, data.Row[int, *string]{Value: new("")}, data.Row[int, *string]{}).Stored, data.AsCSV, -1),
+		"key,value\n0,\"\"\n0,\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 func TestPrint_KeepsFormulasAsTextForASpreadsheet(t *testing.T) {
@@ -103,7 +113,9 @@ func TestPrint_LimitsRowsAndKeepsJSONValid(t *testing.T) {
 			t.Errorf("%d rows: %q, want %q", limit, got, want)
 		}
 	}
-	if got, want := printed(t, table, data.AsJSONLines, -1), `{"key":"a","value":1}`+"\n"+`{"key":"b\ufffd","value":"NaN"}`+"\n"; got != want {
+	wantError(t, table.Print(t.Context(), new(strings.Builder), data.AsJSONLines, -1), "row 2: it has bytes that are not UTF-8")
+	table = tableOf(t, data.Row[string, float64]{Key: "b", Value: math.NaN()}).Stored
+	if got, want := printed(t, table, data.AsJSONLines, -1), `{"key":"b","value":"NaN"}`+"\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -60,7 +60,7 @@ func (r *Reduction[In, K, V, Out]) ReplacedRows(layout Layout, by ...string) *sd
 		values := sdk.Pick(in, func(r *Replacement[In]) *[]string { return &r.Values })
 		empty := sdk.Pick(in, func(r *Replacement[In]) *bool { return &r.EmptyAllowed })
 		table := sdk.Then(sdk.Pick(in, func(r *Replacement[In]) *Source[In] { return &r.From }), r.Workflow)
-		return o.addDirectorySteps(name, r.program.checkedFor(o, name, recast[Stored](table)), folder,
+		return o.addDirectorySteps(name, recast[Stored](table), folder,
 			sdk.Into(values, func(in *exportInput) *[]string { return &in.Values }),
 			sdk.Into(empty, func(in *exportInput) *bool { return &in.EmptyAllowed }))
 	}, withRetry(r.options)...)

@@ -36,7 +36,8 @@ type Stored struct {
 	Rows    int64  `json:"rows"`
 	Bytes   int64  `json:"bytes"` // as stored
 	Parts   []Part `json:"parts"`
-	// Skipped is the number of bad records that [Source.SkipBad] has left out.
+	// Skipped is the number of bad records that [Source.SkipBad] has left out, in this job and in
+	// those whose tables were its input.
 	Skipped int64 `json:"skipped,omitempty"`
 	// SkippedFile is the path of a JSON Lines file with the place, reason and text of each. It is
 	// kept as long as the table.
@@ -157,7 +158,7 @@ const sharedNotice = "another cluster may hold the job's files; if it is permane
 //
 //go:noinline
 func (t *Stored) converted(ctx context.Context, keys, values *codec.Codec) iter.Seq2[*spill.Cursor, error] {
-	return t.records(ctx, codec.AdapterOf(keys, values, t.types(), fieldloss.In(ctx).At("table")))
+	return t.records(ctx, codec.AdapterOf(keys, values, t.types()))
 }
 
 // records yields the stored records in key order.
@@ -281,9 +282,7 @@ func (p *program) table(made []reduceOutput) (Stored, error) {
 		return Stored{}, err
 	}
 	t := Stored{Ordered: !p.reduces(), Parts: []Part{}, KeyType: types.KeyType, ValueType: types.ValueType}
-	var files mapreduce.Comparison // of a Map; otherwise the shuffle has compared them
 	for _, r := range made {
-		files.Add(r.Stats)
 		t.Counters.Add(r.Mapped)
 		t.Counters.Add(countersOf(r.Stats))
 		t.Store, t.Dir = r.Work.Store, r.Work.Dir
@@ -299,14 +298,6 @@ func (p *program) table(made []reduceOutput) (Stored, error) {
 		if size > 0 || p.stream != nil { // a streaming job's files are numbered by partition
 			t.Parts = append(t.Parts, r.Part)
 		}
-	}
-	t.Counters.Add(files.Notices())
-	if len(made) > 0 && made[0].Work.Skipped.Emptied {
-		noticeEmptied(&t.Counters)
-	}
-	// Only now is it known which fields no task has filled.
-	for _, n := range (Counters{Unfilled: t.Counters.Unfilled}).ValueNotices() {
-		t.Counters.Add(Counters{Noticed: map[string]int64{n.Name: 0}})
 	}
 	t.Counters.Unfilled = nil
 	return t, nil
@@ -324,13 +315,9 @@ func (p *program) finish(ctx context.Context, made []reduceOutput) (Stored, erro
 			return t, err
 		}
 	}
-	if err := p.finishLineage(ctx, made, t.Counters); err != nil {
-		return t, err
-	}
 	if err := made[0].Work.removeIntermediate(ctx, t.Parts); err != nil {
 		return t, err
 	}
-	// mapreduce.Logged reads these lines.
 	fieldloss.Log(sdk.Log(ctx), t.Counters.Notices())
 	sdk.Log(ctx).Info("finished", "rows", t.Rows, "bytes", t.Bytes, "parts", len(t.Parts), "skipped", t.Skipped)
 	return t, nil
@@ -344,7 +331,7 @@ func (w workspace) removeIntermediate(ctx context.Context, table []Part) error {
 		return err
 	}
 	w.holdOnce(ctx, store)
-	keep := []string{w.Skipped.File, w.Dir + inputsFile, w.Dir + lineageFile}
+	keep := []string{w.Skipped.File, w.Dir + inputsFile}
 	for _, part := range table {
 		keep = append(keep, part.Name)
 	}

@@ -110,10 +110,6 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 	if err != nil {
 		return nil, err
 	}
-	upstream, err := p.upstreamNotices(ctx, pl.source)
-	if err != nil {
-		return nil, err
-	}
 	w, c := &pl.work, &pl.splitter
 	var scanned scanResult
 	if p.stream != nil {
@@ -132,8 +128,11 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 		return nil, err
 	}
 	w.Differing = countDiffering(ctx, pl.source, c.found)
-	// A streaming job's reducers run for empty input too, and only a split can carry a notice.
-	if len(pieces) == 0 && (p.stream != nil || w.Differing > 0 || len(upstream) > 0) {
+	if err := pl.carrySkipped(ctx); err != nil {
+		return nil, err
+	}
+	// A streaming job's reducers run for empty input too, and only a split can carry a count.
+	if len(pieces) == 0 && (p.stream != nil || w.Differing > 0 || w.Carried.Skipped > 0) {
 		pieces = [][]piece{nil}
 	}
 	if p.reuse != nil {
@@ -150,11 +149,7 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.Splits.Planned = len(pieces)
 	splits, err := pl.writeSplits(ctx, pieces)
-	if err == nil && len(upstream) > 0 {
-		err = w.writeLineage(ctx, lineage{Upstream: upstream})
-	}
 	if err != nil {
 		return nil, err
 	}

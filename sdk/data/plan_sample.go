@@ -254,5 +254,5 @@ func (pl *planner) boundsKey(pieces [][]piece) string {
 		fmt.Fprintf(&params, " %q %s", a.Name, a.Value.doc)
 	}
 	inputs = append(inputs, cmp.Or(pl.work.ParamsHash, params.String())...)
-	return fmt.Sprintf("bounds %d %v %s", bits.Len64(uint64(totalSize(pieces))), cachedName(pl.keys.Type), inputs)
+	return fmt.Sprintf("bounds %d %v %s", bits.Len64(uint64(totalSize(pieces))), pl.keys.Type, inputs)
 }

@@ -57,7 +57,7 @@ type fileCut struct {
 
 // fileID identifies a file with everything that decides where its rows begin.
 func (p *piece) fileID() string {
-	return fmt.Sprintf("%q %s %v %s", p.Path, p.Format, p.recordType(), scanIdentity(p.Options.internal()))
+	return fmt.Sprintf("%q %s %v %s", p.Path, p.Format, p.recordType(), p.Options.identity())
 }
 
 // rangesFor returns the ranges if the file is unchanged or has only grown, and otherwise nil.

@@ -10,14 +10,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"reflect"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
-	"github.com/fanfold/fanfold/sdk/data/internal/combine"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/textformat"
 )
@@ -38,19 +34,17 @@ func (p *program) reuseSplit(ctx context.Context, store Store, s split) (run, er
 	var kept cachedRun
 	if found, err := shelf.Get(ctx, key, &kept); err != nil {
 		return run{}, err
-	} else if found && kept.hasCurrentNotices(pieces) {
+	} else if found {
 		// Count the cached records as if they had been mapped, so that the job's totals do not
 		// depend on the cache.
 		stats, err := meter.splitStats(ctx, s, pieces, Counters{
 			RecordsRead: kept.Records, RecordsEmitted: kept.Emitted, User: kept.User,
-			LinesIgnored: kept.Ignored, CellsReadAsZero: kept.Zeros, RecordsUnmatched: kept.Unmatched,
-			Noticed: kept.Noticed, Unfilled: kept.Unfilled,
+			LinesIgnored: kept.Ignored, Noticed: kept.Noticed, Unfilled: kept.Unfilled,
 		})
 		stats.Readings = kept.Readings
-		stats.Gaps = kept.Gaps
 		return run{
 			Split: s, Part: kept.Part, Reused: true, Tally: recordCounts{Records: kept.Records}, Stats: stats,
-			Kept: keptByCached(s.Work.Bad, pieces, kept.Records), RowTypes: codec.TypesOf(p.runKeys(), p.values),
+			Dropped: droppedByCached(s.Work.Bad, pieces, kept.Records), RowTypes: codec.TypesOf(p.runKeys(), p.values),
 		}, err
 	}
 	r, err := p.runSplit(ctx, store, s, shelf.File(key))
@@ -59,8 +53,7 @@ func (p *program) reuseSplit(ctx context.Context, store Store, s split) (run, er
 		c := r.Stats.Counters
 		err = shelf.Put(ctx, key, cachedRun{
 			Part: r.Part, Records: r.Tally.Records, Emitted: c.RecordsEmitted, User: c.User,
-			Ignored: c.LinesIgnored, Zeros: c.CellsReadAsZero, Unmatched: c.RecordsUnmatched,
-			Noticed: c.Noticed, Unfilled: c.Unfilled, Readings: r.Stats.Readings, Gaps: r.Stats.Gaps, Labeled: true,
+			Ignored: c.LinesIgnored, Noticed: c.Noticed, Unfilled: c.Unfilled, Readings: r.Stats.Readings,
 		})
 	}
 	return r, err
@@ -68,37 +61,20 @@ func (p *program) reuseSplit(ctx context.Context, store Store, s split) (run, er
 
 // cachedRun describes a run in the cache.
 type cachedRun struct {
-	Part      Part             `json:"part"`
-	Records   int64            `json:"records"`
-	Emitted   int64            `json:"emitted,omitempty"`
-	User      map[string]int64 `json:"counters,omitempty"`
-	Ignored   int64            `json:"ignored,omitempty"`
-	Zeros     int64            `json:"zeros,omitempty"`
-	Unmatched int64            `json:"unmatched,omitempty"`
+	Part    Part             `json:"part"`
+	Records int64            `json:"records"`
+	Emitted int64            `json:"emitted,omitempty"`
+	User    map[string]int64 `json:"counters,omitempty"`
+	Ignored int64            `json:"ignored,omitempty"`
 
 	Noticed  map[string]int64    `json:"noticed,omitempty"`
 	Unfilled map[string][]string `json:"unfilled,omitempty"`
 	Readings []mapreduce.Reading `json:"readings,omitempty"`
-	Gaps     mapreduce.Gaps      `json:"gaps,omitempty"`
-	// Labeled is not set by release 0.6, whose runs have neither labels nor readings.
-	Labeled bool `json:"labeled,omitempty"`
-}
-
-// hasCurrentNotices reports whether the run has the notices that mapping its pieces would give.
-func (c *cachedRun) hasCurrentNotices(pieces []piece) bool {
-	if c.Labeled {
-		return true
-	}
-	hasReadings := func(p piece) bool {
-		return slices.Contains([]string{"csv", "jsonl", "parquet"}, baseFormat(p.Format))
-	}
-	notices := Counters{Noticed: c.Noticed, Unfilled: c.Unfilled}.ValueNotices()
-	return len(notices) == 0 && !slices.ContainsFunc(pieces, hasReadings)
 }
 
 // readersVersion is part of every cache key. Change it when the readers produce different records
 // from the same input, so that cached results are recomputed.
-const readersVersion = "readers 3"
+const readersVersion = "readers 4"
 
 // unchanged reports whether the files that a mapper has opened by itself are those that were
 // hashed. Readers verify all other inputs.
@@ -122,7 +98,7 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 	}
 	sum := sha256.New()
 	to := bufio.NewWriterSize(sum, 64<<10)
-	fmt.Fprintln(to, readersVersion, d.Buckets, cachedName(p.input), cachedName(p.keys.Type), cachedName(p.values.Type),
+	fmt.Fprintln(to, readersVersion, d.Buckets, p.input, p.keys.Type, p.values.Type,
 		p.combines(), codec.TypesOf(p.runKeys(), p.values), s.Work.Order)
 	if s.Work.ParamsHash != "" {
 		fmt.Fprintln(to, s.Work.ParamsHash)
@@ -132,12 +108,6 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 			return "", err
 		}
 		fmt.Fprintf(to, "%s\n", params)
-	}
-	if p.combines() && !combine.IsFlat(p.values.Type) {
-		fmt.Fprintln(to, "copied values") // release 0.4 may have cached wrong sums
-	}
-	if readsExportedColumns(p.input) {
-		fmt.Fprintln(to, "embedded columns") // release 0.6 may have cached rows that lack them
 	}
 	for _, bound := range d.Bounds {
 		fmt.Fprintf(to, "%x ", bound)
@@ -153,37 +123,9 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 	return hex.EncodeToString(sum.Sum(nil)), nil
 }
 
-// cachedName returns the name of a type in a cache key. Entry has its released name there,
-// whichever package declares it.
-func cachedName(t reflect.Type) string {
-	name := strings.ReplaceAll(fmt.Sprint(t), "fanfold/sdk/data/internal/store.", "fanfold/sdk/data.")
-	containers := []reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map}
-	for t != nil && t.Name() == "" && slices.Contains(containers, t.Kind()) {
-		t = t.Elem()
-	}
-	if t == reflect.TypeFor[Entry]() {
-		return strings.TrimSuffix(name, t.String()) + "data.Entry"
-	}
-	return name
-}
-
-// readsExportedColumns reports whether a record has embedded pointers or hidden fields. It also
-// looks at the fields, which in a join are the records of the two sides.
-func readsExportedColumns(record reflect.Type) bool {
-	if record == nil {
-		return false
-	}
-	var sides []format.Field
-	if record.Kind() == reflect.Struct {
-		sides = format.Fields(record)
-	}
-	return format.WritesOtherColumns(record) ||
-		slices.ContainsFunc(sides, func(f format.Field) bool { return format.WritesOtherColumns(f.Type) })
-}
-
 // hash writes everything that a mapper can observe of the piece to the hash.
 func (p *piece) hash(ctx context.Context, to *bufio.Writer) error {
-	fmt.Fprintf(to, "\n%s %d %s ", p.Format, p.Side, reuseIdentity(p.Options.internal()))
+	fmt.Fprintf(to, "\n%s %d %s ", p.Format, p.Side, p.Options.identity())
 	switch {
 	case p.Format == "list":
 		return json.NewEncoder(to).Encode(p.Items)

@@ -96,8 +96,8 @@ func (h *paramHasher) addTable(ctx context.Context, t *Stored) error {
 	h.tables++
 	// A mapper may compute with these counts, as TF-IDF does with the number of documents.
 	c := t.Counters
-	fmt.Fprintf(h.to, "table %q %q %d %d %d %d %s", t.KeyType, t.ValueType,
-		t.Rows, t.Skipped, c.RecordsRead, c.RecordsEmitted, countersIdentity(c.User))
+	fmt.Fprintf(h.to, "table %q %q %d %d %d %d %#v", t.KeyType, t.ValueType,
+		t.Rows, t.Skipped, c.RecordsRead, c.RecordsEmitted, c.User)
 	return t.writeRecords(ctx, h.to)
 }
 

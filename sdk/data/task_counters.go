@@ -120,7 +120,6 @@ func (m *meter) splitStats(ctx context.Context, s split, pieces []piece, c Count
 	stats, err := m.stats(ctx, c)
 	stats.Input = describePieces(pieces)
 	stats.Readings = m.notices.Readings()
-	stats.Gaps = m.notices.Gaps()
 	return stats, err
 }
 

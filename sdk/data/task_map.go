@@ -21,9 +21,9 @@ type run struct {
 	Split split `json:"split"`
 	Part  Part  `json:"part"`
 	// Reused is set if the file came from the cache.
-	Reused bool         `json:"reused,omitempty"`
-	Tally  recordCounts `json:"tally,omitzero"`
-	Kept   keptInputs   `json:"kept,omitempty"`
+	Reused  bool          `json:"reused,omitempty"`
+	Tally   recordCounts  `json:"tally,omitzero"`
+	Dropped droppedInputs `json:"dropped,omitempty" fanfold:"shapeless"`
 	// Lines is the number of lines in each bucket of a streaming job, where one record may stand
 	// for many lines.
 	Lines []int64         `json:"lines,omitempty"`
@@ -46,6 +46,10 @@ func (r *run) records() []int64 {
 
 // mapSplit is the map task.
 func (p *program) mapSplit(ctx context.Context, s split) (run, error) {
+	if p.lacksOrder(s.Work.Order) {
+		return run{}, sdk.Permanent(fmt.Errorf("the job was submitted with an order by %.120s, which a worker "+
+			"lacks: register the job that OrderValues returns", codec.ShownType(s.Work.Order)))
+	}
 	store, err := s.Work.open(ctx)
 	if err != nil {
 		return run{}, err
@@ -84,11 +88,10 @@ func (p *program) runSplit(ctx context.Context, store Store, s split, name strin
 	w := spill.NewWriter(to, name)
 	var counters Counters
 	if p.stream == nil {
-		p.noticeOrder(meter.notices, s.Work)
-		m := &mapping{total: sizeOf(pieces), kept: newKeptInputs(s.Work.Bad)}
-		err = p.checked(meter.notices).mapPieces(ctx, store, s, pieces, m, w, &counters)
+		m := &mapping{total: sizeOf(pieces), dropped: newDroppedInputs(s.Work.Bad)}
+		err = p.checked().mapPieces(ctx, store, s, pieces, m, w, &counters)
 		r.Tally = m.recordCounts
-		r.Kept = m.kept
+		r.Dropped = m.dropped
 		r.Accidental = paramsOf(ctx).unavailable.Load()
 		counters.RecordsRead, counters.RecordsSkipped = r.Tally.Records, r.Tally.Skipped
 	} else {
@@ -243,7 +246,7 @@ type mapping struct {
 	limit       int
 	done, total int64
 	notices     Counters // see Counters.Notices
-	kept        keptInputs
+	dropped     droppedInputs
 	skipper
 }
 
@@ -262,22 +265,16 @@ func (m *mapping) piece(ctx context.Context, p *piece) error {
 	skippedBefore := m.Skipped
 	err = from.finish(m.feed(context.WithValue(ctx, pieceKey{}, p), from))
 	skipped := m.Skipped - skippedBefore
-	from.noticeFields(skipped)
-	if from.n > 0 {
-		m.kept.note(p, from.n > skipped)
-	}
-	m.Rejected += from.rejected
+	from.noteFields(ctx)
+	m.dropped.note(p, from.n, skipped)
 	m.done += p.Size
 	m.Records += from.n
 	if from.text != nil {
-		d := &from.text.Decoder
-		m.notices.Add(Counters{LinesIgnored: d.LinesIgnored, CellsReadAsZero: d.CellsReadAsZero, RecordsUnmatched: d.RecordsUnmatched})
-		if d.HeaderWarning != "" && m.store != nil { // a sample is read again
-			sdk.Log(ctx).Warn(d.HeaderWarning, "file", p.Path)
-		}
+		m.notices.LinesIgnored += from.text.Decoder.LinesIgnored
 	}
-	if err == nil && m.store != nil && from.text != nil && from.text.Decoder.SawInvalidUTF8 {
-		sdk.Log(ctx).Warn("cells that are not UTF-8 keep their bytes: set ReadOptions.Encoding to convert them", "file", p.Path)
+	isWholeFile := from.input != nil && !p.isPartial() && m.store != nil // a sample is only a part
+	if err == nil && isWholeFile && skipped == from.n && skipped >= minEmptied {
+		return sdk.Permanent(errEmptied(p.Path, skipped))
 	}
 	return err
 }

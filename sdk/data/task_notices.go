@@ -2,84 +2,60 @@ package data
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
 	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
-	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
 // Tasks return their notices with their counters, so the notices reach the table and the cache, and
 // those of failed attempts do not count.
 
-// checked returns a copy of the program for one task, whose codecs report what values lose.
-func (p *program) checked(notices *fieldloss.Set) *program {
+// checked returns a copy of the program for one task, whose codecs fail for values that they would change.
+func (p *program) checked() *program {
 	own := *p
-	own.results = p.results.Checked(notices.At("table"))
+	own.results = p.results.Checked()
 	own.values = own.results
 	if p.reduces() {
-		own.values = p.values.Checked(notices.At("shuffle"))
+		own.values = p.values.Checked()
 	}
 	return &own
 }
 
-// noticeOrder reports an order or a join that may not be the one that the user expects.
-func (p *program) noticeOrder(notices *fieldloss.Set, w workspace) {
-	switch {
-	case p.kind == kindSort:
-		p.keys.NoticeOrder(notices.At("Sort"))
-	case p.kind == kindJoin:
-		p.keys.NoticeMatching(notices.At("Join"))
-	case p.first > 0:
-		p.order.NoticeOrder(notices.At("FirstN"))
-	case p.order != nil:
-		p.order.NoticeOrder(notices.At("OrderValues"))
+// checkMapped returns the errors that show only once all splits are mapped.
+func checkMapped(runs []run) error {
+	var total Counters
+	var files mapreduce.Comparison
+	for i := range runs {
+		total.Add(Counters{Unfilled: countersOf(runs[i].Stats).Unfilled})
+		files.Add(runs[i].Stats)
 	}
-	if p.lacksOrder(w.Order) {
-		text := fmt.Sprintf("the job was submitted with an order by %.120s, which a worker "+
-			"lacks: register the job that OrderValues returns", codec.ShownType(w.Order))
-		notices.At("OrderValues").About(mapreduce.Key, "order", text, 0)
+	for _, record := range slices.Sorted(maps.Keys(total.Unfilled)) {
+		if fields := total.Unfilled[record]; len(fields) > 0 {
+			return sdk.Permanent(fmt.Errorf("%s: no document has %s: correct the name with a json tag, "+
+				"or use a pointer if it is optional", record, strings.Join(fields, ", ")))
+		}
 	}
+	if err := cmp.Or(files.Err(), checkKept(runs)); err != nil {
+		return sdk.Permanent(err)
+	}
+	return nil
 }
 
 // lacksOrder reports whether a submitter has declared an order of values that the program has not.
 func (p *program) lacksOrder(submitted string) bool {
 	return submitted != "" && (p.order == nil || p.order.TypeName() != submitted)
-}
-
-// checkRows returns the check of what the output's rows lose, or nil.
-func (o *output) checkRows(ctx context.Context) fieldloss.Check {
-	notices := fieldloss.In(ctx).At(string(o.layout) + " output")
-	medium := fieldloss.Parquet
-	switch {
-	case o.layout == export.AsJSONLines && o.directories == nil:
-		return notices.Values(o.row, fieldloss.JSON)
-	case o.layout == export.AsJSONLines:
-		medium = fieldloss.JSON
-	case o.layout == export.AsLines:
-		medium = fieldloss.Lines
-	case o.layout.HasCells():
-		medium = fieldloss.CSV
-	}
-	columns := export.RowColumns(o.row)
-	check := notices.Columns(o.row, columns, medium)
-	if medium != fieldloss.CSV {
-		return check
-	}
-	return notices.WithBlankRows(check, slices.DeleteFunc(columns, func(c format.Field) bool {
-		isColumn := func(name string) bool { return strings.EqualFold(name, c.Name) }
-		return o.directories != nil && slices.ContainsFunc(o.directories.Names, isColumn)
-	}))
 }
 
 func (o *output) writeNoticing(ctx context.Context, p partition) (partFile, error) {

@@ -121,7 +121,7 @@ func (p *program) reduceRuns(
 	ctx context.Context, blobs Store, s reduceInput, runs []extent, types map[string]codec.RowTypes,
 ) (reduceOutput, error) {
 	ctx, meter := newMeter(s.Work.withParams(ctx, blobs))
-	m, done, err := mergeExtents(ctx, blobs, runs, p.runAdapter(types, meter.notices.At("shuffle")))
+	m, done, err := mergeExtents(ctx, blobs, runs, p.runAdapter(types))
 	defer done()
 	if err != nil {
 		return reduceOutput{}, err
@@ -137,7 +137,7 @@ func (p *program) reduceRuns(
 	var counters Counters
 	var largest largestKey
 	if p.stream == nil {
-		err = p.checked(meter.notices).reduceBuckets(ctx, s, m, w, &largest)
+		err = p.checked().reduceBuckets(ctx, s, m, w, &largest)
 		counters.BytesWritten = w.RawBytes
 	} else {
 		var records int64

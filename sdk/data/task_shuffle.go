@@ -7,7 +7,6 @@ import (
 	"io"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 )
 
@@ -37,7 +36,6 @@ func (p *program) shuffle(ctx context.Context, runs []run) ([]reduceInput, error
 		return nil, nil
 	}
 	w := runs[0].Split.Work
-	w.Splits = countSplits(runs)
 	store, err := w.open(ctx)
 	if err != nil {
 		return nil, err
@@ -45,19 +43,22 @@ func (p *program) shuffle(ctx context.Context, runs []run) ([]reduceInput, error
 	if w.Skipped, err = gatherSkipped(ctx, store, w, runs, fmt.Sprintf("%sskipped-%x.jsonl", w.Dir, sdk.Fence(ctx))); err != nil {
 		return nil, err
 	}
+	if err := checkMapped(runs); err != nil {
+		return nil, err
+	}
 	list := valueWriter{name: w.temporary("runs-%x", sdk.Fence(ctx))}
-	gaps := gapsOf(runs)
+	var gaps map[string]string
 	var mapped Counters
-	var files mapreduce.Comparison
 	for i := range runs {
 		if err := addCounters(&mapped, countersOf(runs[i].Stats)); err != nil {
 			return nil, err
 		}
-		files.Add(runs[i].Stats)
+		if stats := runs[i].Stats; stats != nil && len(stats.Gaps) > 0 {
+			gaps = stats.Gaps
+		}
 		runs[i].Stats = nil // reducers do not need them
-		runs[i].Kept = nil
+		runs[i].Dropped = nil
 	}
-	mapped.Add(files.Notices())
 	doc, err := list.add(runs)
 	if err == nil {
 		err = list.write(ctx, store)

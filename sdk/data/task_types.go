@@ -6,7 +6,6 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
-	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
@@ -18,7 +17,7 @@ func (t *Stored) types() codec.RowTypes {
 
 // runAdapter returns the adapter of a reduce task. stored has the types of the runs by file name.
 // Keys are not converted, because their bytes have chosen their partitions.
-func (p *program) runAdapter(stored map[string]codec.RowTypes, notices fieldloss.Boundary) codec.Adapter {
+func (p *program) runAdapter(stored map[string]codec.RowTypes) codec.Adapter {
 	keys := p.runKeys()
 	return func(c *spill.Cursor) {
 		types := stored[c.Part.Name]
@@ -27,7 +26,7 @@ func (p *program) runAdapter(stored map[string]codec.RowTypes, notices fieldloss
 		case types.KeyType != "" && !codec.ReadsAs(types.KeyType, keys.TypeName()):
 			c.Invalid = errRedeployed("keys", types.KeyType, keys.TypeName())
 		default:
-			codec.AdapterOf(keys, p.values, types, notices)(c)
+			codec.AdapterOf(keys, p.values, types)(c)
 		}
 	}
 }

@@ -34,9 +34,10 @@ type workspace struct {
 	// Order is planInput.Order, if the worker that listed the input lacked that order.
 	Order string `json:"order,omitempty" fanfold:"shapeless"`
 
-	Splits splitCounts `json:"splits,omitzero" fanfold:"shapeless"`
-	// Gaps are those of all map tasks. Only the first partition has them.
-	Gaps mapreduce.Gaps `json:"gaps,omitempty" fanfold:"shapeless"`
+	// Carried describes a temporary copy of the bad records of the tables that the job reads.
+	Carried recordCounts `json:"carried,omitzero" fanfold:"shapeless"`
+	// Gaps are those of map tasks of release 0.9. Only the first partition has them; see formerGate.
+	Gaps map[string]string `json:"gaps,omitempty" fanfold:"shapeless"`
 }
 
 // marker is a file that the plan task writes. Other tasks look for it to verify that they reach the

@@ -104,7 +104,7 @@ type rank struct {
 var report = data.Sort("report", func(_ context.Context, l data.Row[int, Line], emit func(rank, Line)) error {
 	emit(rank{l.Value.Cents, l.Value.Name}, l.Value)
 	return nil
-}).Partitions(1).Strict().ReplacedRows(data.AsCSV, "day", "region")
+}).Partitions(1).ReplacedRows(data.AsCSV, "day", "region")
 
 // Day is the input of reportDay.
 type Day struct{ Root, Date string }

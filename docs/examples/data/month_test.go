@@ -261,7 +261,7 @@ func (m month) run(day int) {
 		m.wantCurrent(day - 1)
 	case driftDay:
 		m.deliver(day, "amount")
-		m.fail(day, "the job is strict")
+		m.fail(day, "the value is missing")
 		m.wantCurrent(day - 1)
 	}
 	m.deliver(day, "cents")

@@ -2,7 +2,6 @@ package mapreduce
 
 import (
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -23,8 +22,8 @@ const (
 	inputsDiffering  = "inputs that differ from the submitter's"
 )
 
-// Notices returns what the job has ignored, lost or may have misread: the counters of doubtful input
-// that are not 0, and then the ValueNotices.
+// Notices returns what the job has ignored or warns of: the counters of such input that are not 0,
+// and then the ValueNotices.
 func (c Counters) Notices() []Counter { return append(c.inputNotices(), c.ValueNotices()...) }
 
 func (c Counters) inputNotices() []Counter {
@@ -40,13 +39,6 @@ func (c Counters) inputNotices() []Counter {
 // ValueNotices returns the notices that List leaves out. Each Name is a sentence with names from the
 // job's code and data: escape it for display. Value is 0 for a notice that counts nothing.
 func (c Counters) ValueNotices() (list []Counter) {
-	for _, record := range slices.Sorted(maps.Keys(c.Unfilled)) {
-		for _, field := range c.Unfilled[record] {
-			text := fmt.Sprintf("%s: no document has a value for %s: "+
-				"correct the name with a json tag, or use a pointer if it is optional", record, field)
-			list = append(list, Counter{Name: Absent.Label(field, text)})
-		}
-	}
 	for _, text := range slices.Sorted(maps.Keys(c.Noticed)) {
 		list = append(list, Counter{Name: text, Value: c.Noticed[text]})
 	}

@@ -166,12 +166,9 @@ func (r *Report) addTasks(phase *Phase, items []item) []item {
 
 func (r *Report) addSplits(runs []item) {
 	runs = r.addTasks(&r.Phases[1], runs)
-	var files Comparison
 	for _, run := range runs {
-		files.Add(run.Stats)
-		run.Stats.Readings = nil // the report shows only their notices
+		run.Stats.Readings = nil // they are for the job, not for display
 	}
-	r.Counters.Add(files.Notices())
 	slices.SortStableFunc(runs, func(a, b item) int { return cmp.Compare(b.Stats.TookMS, a.Stats.TookMS) })
 	for _, run := range runs[:min(len(runs), slowestShown)] {
 		r.Slowest = append(r.Slowest, Split{run.Split.N, *run.Stats})

@@ -23,7 +23,8 @@ type Counters struct {
 	// User holds the counters that mappers and reducers have added.
 	User map[string]int64 `json:"user,omitempty"`
 
-	// The remaining counters report what was not read as data, or may have been misread.
+	// The remaining counters report what was not read as data. CellsReadAsZero and RecordsUnmatched
+	// are only in the results of release 0.9 and earlier.
 
 	FilesIgnored     int64 `json:"files_ignored,omitempty"`      // system files such as Thumbs.db
 	LinesIgnored     int64 `json:"lines_ignored,omitempty"`      // blank rows, titles, and empty lines before sum
@@ -31,10 +32,10 @@ type Counters struct {
 	RecordsUnmatched int64 `json:"records_unmatched,omitempty"`  // JSON documents without any of the struct's fields
 	InputsDiffering  int64 `json:"inputs_differing,omitempty"`   // patterns that matched other files for the submitter
 
-	// Noticed has the notices about values, each with the number of times that it applied, or 0.
+	// Noticed has the other notices, each with the number of times that it applied, or 0.
 	Noticed map[string]int64 `json:"noticed,omitempty" fanfold:"shapeless"`
-	// Unfilled has, for each type that JSON was read into, the fields that no document has. Add keeps
-	// only those that no task has filled. In a table they have become part of Noticed.
+	// Unfilled has, for each type that JSON was read into, the required strings that no document has.
+	// Add keeps only those that no task has filled. A job with any fails, so a table has none.
 	Unfilled map[string][]string `json:"unfilled,omitempty" fanfold:"shapeless"`
 }
 
@@ -105,5 +106,6 @@ type Task struct {
 	TookMS    int64    `json:"took_ms,omitempty"`
 	// Readings describe a map task's files, for a Comparison.
 	Readings []Reading `json:"readings,omitempty" fanfold:"shapeless"`
-	Gaps     Gaps      `json:"gaps,omitempty" fanfold:"shapeless"`
+	// Gaps names a file for each field that a task of release 0.9 has left zero.
+	Gaps map[string]string `json:"gaps,omitempty" fanfold:"shapeless"`
 }

@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"unsafe"
+
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
 // decoder consumes one value of a node from its cursors and stores it through the pointer, which
@@ -20,7 +22,7 @@ func mismatch(n *node, t reflect.Type) error {
 // compile returns the decoder of a node that may be null.
 func (r *reader) compile(n *node, t reflect.Type, tag tag) (decoder, error) {
 	first := len(r.cursors)
-	onNull := r.onNull(t, tag)
+	onNull := r.onNull(n, t, tag)
 	if n.kind == kindNull {
 		skip := r.skipper(n)
 		if onNull == nil {
@@ -46,6 +48,15 @@ func (r *reader) compile(n *node, t reflect.Type, tag tag) (decoder, error) {
 		decode = r.cursors[first].shortcut(t, decode)
 	}
 	return decode, nil
+}
+
+// onNull returns the function that rejects a null, or nil if a field can hold one.
+func (r *reader) onNull(n *node, t reflect.Type, tag tag) func() {
+	missing := format.Missing(t)
+	if tag.optional || missing == nil {
+		return nil
+	}
+	return func() { r.reject(n, missing) }
 }
 
 // nullsOr returns a decoder that fails at a leaf's first value. Writers give a column of nulls an
@@ -116,6 +127,8 @@ func (r *reader) compilePresent(n *node, t reflect.Type, tag tag) (decoder, erro
 			decode(v.UnsafePointer())
 			*(*any)(to) = v.Elem().Interface()
 		}, err
+	case isInteger(t) && tag.Scaled() && (n.kind == kindFloat || n.kind == kindString):
+		return nil, fmt.Errorf("%w, whose decimal tag scales only decimals: use a float64 or a string", mismatch(n, t))
 	case !n.nested():
 		if decode := (converter{r, n, r.newCursor(n), tag}).to(t); decode != nil {
 			return decode, nil
@@ -152,6 +165,7 @@ func (r *reader) elements(list *node, first int) func(each func()) {
 
 func (r *reader) compileList(n *node, t reflect.Type, tag tag) (decoder, error) {
 	first := len(r.cursors)
+	tag.optional = false // omitempty is about the list, not its elements
 	decode, err := r.compile(n.children[0], t.Elem(), tag)
 	if err != nil {
 		return nil, err
@@ -186,7 +200,7 @@ func (r *reader) compileList(n *node, t reflect.Type, tag tag) (decoder, error) 
 }
 
 func (r *reader) compileMap(n *node, t reflect.Type, field tag) (decoder, error) {
-	inner := tag{name: field.name, optional: field.optional} // its units do not apply
+	inner := tag{name: field.name} // its options do not apply
 	first, pair := len(r.cursors), n.children[0].children
 	if t.Key().Kind() == reflect.Interface && (pair[0].nested() || pair[0].kind == kindBinary) {
 		return nil, mismatch(n, t) // a slice or map cannot be a key

@@ -1,6 +1,7 @@
 package parquet
 
 import (
+	"cmp"
 	"database/sql"
 	"encoding"
 	"encoding/json"
@@ -70,7 +71,7 @@ func (v converter) to(t reflect.Type) decoder {
 	var decode decoder
 	switch k := t.Kind(); {
 	case document && k != reflect.String && !format.IsBytes(t):
-		return v.unmarshal(t, v.c.string, v.r.jsonUnmarshaler(t, v.tag))
+		return v.unmarshal(t, v.c.string, jsonUnmarshaler(t, v.tag))
 	case v.textual() && t == timeType:
 		return store(v.parsedTimes())
 	case v.textual() && unmarshalsText:
@@ -106,6 +107,20 @@ func (v converter) to(t reflect.Type) decoder {
 
 func (v converter) unmarshal(t reflect.Type, text func() string, unmarshal func([]byte, any) error) decoder {
 	return func(to unsafe.Pointer) { v.check(unmarshal([]byte(text()), reflect.NewAt(t, to).Interface())) }
+}
+
+// jsonUnmarshaler returns json.Unmarshal for a column of JSON text, with a check for missing values.
+func jsonUnmarshaler(t reflect.Type, tag tag) func([]byte, any) error {
+	if t.Kind() == reflect.Interface { // it shows what is missing
+		return json.Unmarshal
+	}
+	var documents format.Decoder
+	return func(document []byte, to any) error {
+		if tag.optional && string(document) == "null" {
+			return nil
+		}
+		return cmp.Or(json.Unmarshal(document, to), documents.Lacks(document, t))
+	}
 }
 
 // toScanner converts to a type that implements sql.Scanner, such as sql.NullInt64.

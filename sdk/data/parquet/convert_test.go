@@ -197,7 +197,7 @@ func BenchmarkRead(b *testing.B) {
 }
 
 // readBack writes a row with the columns of an export, and reads it as a T.
-func readBack[T, From any](t *testing.T, row From) (got T, unread []format.Omitted) {
+func readBack[T, From any](t *testing.T, row From) (got T, err error) {
 	t.Helper()
 	var file bytes.Buffer
 	w, err := newWriter(&file, format.Written(reflect.TypeFor[From]()))
@@ -209,8 +209,8 @@ func readBack[T, From any](t *testing.T, row From) (got T, unread []format.Omitt
 	defer rows.Close()
 	_, err = rows.Next()
 	must(t, err)
-	must(t, rows.Read(&got))
-	return got, rows.(*reader).unread
+	err = rows.Read(&got)
+	return got, err
 }
 
 func TestRead_AcceptsTheColumnOfAnEmbeddedPointer(t *testing.T) {
@@ -224,18 +224,18 @@ func TestRead_AcceptsTheColumnOfAnEmbeddedPointer(t *testing.T) {
 		*Contact
 	}
 	for _, want := range []lead{{Sale{1}, &Contact{2, "a"}}, {Sale{1}, &Contact{}}, {Sale{1}, nil}} {
-		if got, unread := readBack[lead](t, want); !reflect.DeepEqual(got, want) || len(unread) > 0 {
-			t.Errorf("got %+v, want %+v; unread: %v", got, want, unread)
+		if got, err := readBack[lead](t, want); !reflect.DeepEqual(got, want) || err != nil {
+			t.Errorf("got %+v, want %+v; error: %v", got, want, err)
 		}
 	}
-	if got, _ := readBack[lead](t, struct{ Contact string }{"Bob"}); got.Contact != nil {
-		t.Errorf("an unrelated column was read as %+v", got.Contact)
+	if got, err := readBack[lead](t, struct{ Contact string }{"Bob"}); got.Contact != nil || err != nil {
+		t.Errorf("an unrelated column was read as %+v, %v", got.Contact, err)
 	}
 	both := struct {
 		Email string
 		*Contact
 	}{"a", &Contact{Email: "b"}}
-	if got, unread := readBack[lead](t, both); got.Email != "a" || len(unread) != 1 {
-		t.Errorf("a file with both forms gives %+v; unread: %v", got.Contact, unread)
+	if got, err := readBack[lead](t, both); !strings.Contains(fmt.Sprint(err), "lead.Contact cannot be read") {
+		t.Errorf("a file with both forms gives %+v, %v", got.Contact, err)
 	}
 }

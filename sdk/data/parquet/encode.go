@@ -22,23 +22,28 @@ import (
 func (w *writer) compile(t reflect.Type, tag tag) (parquet.Node, encoder, error) {
 	first := len(w.columns)
 	n, encode, err := w.compilePresent(t, tag)
-	if k := t.Kind(); err != nil || (k != reflect.Pointer && k != reflect.Slice && k != reflect.Map && k != reflect.Interface) {
+	if err != nil || (!format.IsNilable(t) && !format.IsSQLNull(t)) {
 		return n, encode, err
 	}
 	absent := w.absent(first)
 	return parquet.Optional(n), func(v reflect.Value, at levels) error {
-		for inner := v; ; inner = inner.Elem() {
-			if inner.IsNil() {
-				absent(at)
-				return nil
-			}
-			if inner.Kind() != reflect.Pointer || inner.Elem().Kind() != reflect.Pointer {
-				break
-			}
+		if isNull(v) {
+			absent(at)
+			return nil
 		}
 		at.def++
 		return encode(v, at)
 	}, nil
+}
+
+func isNull(v reflect.Value) bool {
+	switch v.Kind() {
+	case reflect.Pointer:
+		return v.IsNil() || ((v.Elem().Kind() == reflect.Pointer || v.Elem().Kind() == reflect.Struct) && isNull(v.Elem()))
+	case reflect.Struct:
+		return !format.Present(v).IsValid()
+	}
+	return v.IsNil()
 }
 
 func (w *writer) compilePresent(t reflect.Type, tag tag) (parquet.Node, encoder, error) {
@@ -50,6 +55,10 @@ func (w *writer) compilePresent(t reflect.Type, tag tag) (parquet.Node, encoder,
 	if t.Kind() == reflect.Pointer {
 		n, encode, err := w.compilePresent(t.Elem(), tag)
 		return n, func(v reflect.Value, at levels) error { return encode(v.Elem(), at) }, err
+	}
+	if format.IsSQLNull(t) {
+		n, encode, err := w.compilePresent(t.Field(0).Type, tag)
+		return n, func(v reflect.Value, at levels) error { return encode(v.Field(0), at) }, err
 	}
 	if n, valueOf := leafOf(t, tag); n != nil {
 		column := len(w.columns)

@@ -16,12 +16,13 @@ import (
 type tag struct {
 	name     string
 	optional bool
+	source   reflect.StructTag
 	format.ParquetTag
 }
 
 func tagOf(f format.Field) tag {
 	name, options := format.ParseParquetTag(f.Tag)
-	return tag{name: cmp.Or(name, f.Name), optional: f.Optional, ParquetTag: options}
+	return tag{name: cmp.Or(name, f.Name), optional: f.Optional, source: f.Tag, ParquetTag: options}
 }
 
 // fieldsOf returns a struct's fields by the rules of encoding/json, except that a parquet tag
@@ -40,9 +41,9 @@ func isSkipped(f format.Field) bool { return f.Tag.Get("parquet") == "-" }
 
 // chooseFields returns the fields that a group fills. An export writes an embedded pointer of its
 // rows as a column, and flattens those further down.
-func (r *reader) chooseFields(n *node, t reflect.Type) []format.Field {
+func (r *reader) chooseFields(n *node, t reflect.Type) ([]format.Field, error) {
 	if n != r.root {
-		return fieldsOf(t)
+		return fieldsOf(t), nil
 	}
 	header := format.Header{
 		Fills: func(f format.Field) bool {
@@ -58,10 +59,10 @@ func (r *reader) chooseFields(n *node, t reflect.Type) []format.Field {
 		},
 	}
 	fields, unused := header.Choose(t, fieldsOf(t))
-	for _, whole := range unused {
-		r.unread = append(r.unread, format.UnusedColumn(t, whole))
+	if len(unused) > 0 {
+		return nil, format.UnusedColumn(t, unused[0])
 	}
-	return slices.DeleteFunc(fields, isSkipped)
+	return slices.DeleteFunc(fields, isSkipped), nil
 }
 
 func (r *reader) compileRecord(t reflect.Type) (decoder, error) {
@@ -98,11 +99,14 @@ func (r *reader) compileStruct(n *node, t reflect.Type) (decoder, error) {
 	if format.Opaque(t) {
 		return nil, fmt.Errorf("%s cannot be read into %v, which has no exported fields", cmp.Or(n.path, "a row"), t)
 	}
-	fields := r.chooseFields(n, t)
+	fields, err := r.chooseFields(n, t)
+	if err != nil {
+		return nil, err
+	}
 	for _, f := range format.Unreadable(t) {
 		column, err := n.child(f.Name)
 		if inFile := column != nil || err != nil; inFile && !format.Covers(fields, f.Index) {
-			r.unread = append(r.unread, f)
+			return nil, f.NotRead()
 		}
 	}
 	type step struct {
@@ -160,13 +164,14 @@ func (r *reader) compileField(group *node, t reflect.Type, tag tag) (decoder, er
 	case err != nil || group != r.root:
 		return nil, err
 	}
-	v, found, err := r.partition.Value(tag.name, t)
+	field := format.Field{Type: t, Tag: tag.source, Optional: tag.optional}
+	v, found, err := r.partition.Value(tag.name, field)
 	if err != nil || !found {
 		return nil, err
 	}
 	return func(to unsafe.Pointer) {
 		if t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice { // records must not share it
-			v, _, _ = r.partition.Value(tag.name, t)
+			v, _, _ = r.partition.Value(tag.name, field)
 		}
 		reflect.NewAt(t, to).Elem().Set(v)
 	}, nil

@@ -1,7 +1,6 @@
 package parquet
 
 import (
-	"encoding/json"
 	"fmt"
 	"reflect"
 	"strings"
@@ -35,22 +34,9 @@ func (r *reader) newFilling(group *node, t reflect.Type) map[string]mapreduce.Fo
 }
 
 // Report implements fieldloss.Reporting.
-func (r *reader) Report(to fieldloss.File) {
-	to.Unread(r.unread)
-	for _, g := range r.gaps {
-		to.Gaps(g.field)
-	}
-	if r.documents != nil {
-		for _, use := range r.documents.FieldUse() {
-			to.Gaps(use.Gaps...)
-		}
-	}
+func (r *reader) Report(to fieldloss.Boundary, path string) {
 	for _, f := range r.fillings {
-		to.Filled(f.record, f.forms, f.others)
-	}
-	for _, name := range r.unscaled {
-		const text = " is not scaled by its decimal tag, because its column is not a decimal: read it as a string"
-		to.About(mapreduce.Changed, name, name+text, 0)
+		to.Filled(path, f.record, f.forms, f.others)
 	}
 }
 
@@ -60,67 +46,7 @@ func (r *reader) fieldForm(group *node, t reflect.Type, tag tag) mapreduce.Form 
 	if column == nil {
 		return mapreduce.Unknown
 	}
-	// Further down, the nulls may be those of the enclosing group.
-	needsValue := group == r.root && !tag.optional && !format.HoldsNull(t)
-	if needsValue && r.onlyNulls(column) {
-		return mapreduce.Missing
-	}
 	return r.form(column, t, tag)
-}
-
-// gap is a field in which a null passes for a value, such as 0. Nulls are noted as they are read:
-// a footer need not count them, and cannot tell them from those of an enclosing group.
-type gap struct {
-	field string
-	found bool
-}
-
-// onNull returns the function to call for each null that is read into a type, or nil.
-func (r *reader) onNull(t reflect.Type, tag tag) func() {
-	if tag.optional || !format.NeedsValue(t) {
-		return nil
-	}
-	return r.newGap(tag.name)
-}
-
-// newGap returns a function that notes a gap in a field.
-func (r *reader) newGap(field string) func() {
-	g := &gap{field: field}
-	return func() {
-		if !g.found {
-			g.found = true
-			r.gaps = append(r.gaps, g)
-		}
-	}
-}
-
-// jsonUnmarshaler returns json.Unmarshal for a column of JSON text, with a search for gaps.
-func (r *reader) jsonUnmarshaler(t reflect.Type, tag tag) func([]byte, any) error {
-	isCustom := t != timeType && implements[json.Unmarshaler](t)
-	if t.Kind() == reflect.Interface || isCustom { // they see what is missing
-		return json.Unmarshal
-	}
-	if r.documents == nil {
-		r.documents = new(format.Decoder)
-	}
-	onNull := r.newGap(tag.name)
-	return func(document []byte, to any) error {
-		if hasNull := r.documents.FindGaps(document, t); hasNull && !tag.optional {
-			onNull()
-		}
-		return json.Unmarshal(document, to)
-	}
-}
-
-// Retract implements format.Retractable. Only the gaps of r.documents are reported.
-func (r *reader) Retract() {
-	if r.documents != nil {
-		r.documents.RejectRecord()
-	}
-	for _, g := range r.gaps[r.oldGaps:] {
-		g.found = false
-	}
-	r.gaps = r.gaps[:r.oldGaps]
 }
 
 // onlyNulls reports whether the footer shows that a leaf has no value.
@@ -161,7 +87,7 @@ func (r *reader) form(n *node, t reflect.Type, tag tag) mapreduce.Form {
 			return "integer without a unit"
 		}
 	case isInteger(t):
-		return r.integerForm(n, tag)
+		return integerForm(n, tag)
 	}
 	return mapreduce.Plain
 }
@@ -183,15 +109,9 @@ func textForm(n *node) mapreduce.Form {
 	return mapreduce.Plain
 }
 
-func (r *reader) integerForm(n *node, tag tag) mapreduce.Form {
+func integerForm(n *node, tag tag) mapreduce.Form {
 	switch {
-	case tag.Scaled():
-		// A daily job may see only one file. Integers may well be cents already.
-		if n.kind == kindFloat || n.kind == kindString {
-			r.unscaled = append(r.unscaled, tag.name)
-		}
-		return mapreduce.Form(n.kind)
-	case n.kind == kindDate:
+	case tag.Scaled() && n.kind == kindDecimal, n.kind == kindDate: // integers may well be cents already
 		return mapreduce.Form(n.kind)
 	case n.unit != 0 && tag.Unit == 0:
 		return mapreduce.Form(fmt.Sprintf("%s in units of %v", n.kind, n.unit))

@@ -189,13 +189,7 @@ func (d decimal) text(scale int) string {
 	if d.large != nil {
 		text = d.large.String()
 	}
-	if scale == 0 {
-		return text
-	}
-	digits := strings.TrimPrefix(text, "-")
-	sign := text[:len(text)-len(digits)]
-	digits = strings.Repeat("0", max(0, scale+1-len(digits))) + digits
-	return sign + digits[:len(digits)-scale] + "." + digits[len(digits)-scale:]
+	return format.DecimalText(text, scale)
 }
 
 // decimalIntegers returns a reader of decimals as integers, in units of the scale in the field's

@@ -31,7 +31,7 @@
 // field receives a date or time in the column's unit, unless a tag such as
 // parquet:"at,timestamp(millisecond)" sets one. With parquet:"price,decimal(2:18)", it receives a
 // decimal in cents. That tag does not scale other columns: integers are taken for cents, and floats
-// and strings cause a notice.
+// and strings are an error.
 //
 // A value that does not fit is a bad record, whose error names the file, row and column. Other
 // pairs of types, variants and encrypted files fail the job. A scalar column that has only nulls is
@@ -41,12 +41,12 @@
 // # Writing
 //
 // The columns are those of CSV output, with their Go types. Nested structs, slices and maps keep
-// their structure, and nil is null.
+// their structure, and nil is null, as in a type like sql.NullInt64.
 //
 //	Go type                          Column
 //	string, encoding.TextMarshaler   string, which must be valid UTF-8
-//	time.Time                        UTC timestamp in microseconds; the tag
-//	                                 parquet:",timestamp(nanosecond)" keeps finer digits
+//	time.Time                        UTC timestamp in microseconds. Finer digits are an error,
+//	                                 unless a tag such as parquet:",timestamp(nanosecond)" sets a unit
 //	time.Duration                    integer, in nanoseconds
 //	an integer with the tag          decimal of 18 digits, or of 38 if the scale is above 18
 //	parquet:",decimal(2:18)"
@@ -74,7 +74,7 @@ func init() {
 //
 // T is a struct or a map with string keys. A column is matched to a field by the name in its
 // parquet tag, its JSON name or its field name, ignoring case if no name is equal. Only matched
-// columns are read. A missing column is an error unless the field is omitempty, and null becomes
-// the zero value. A value that does not fit its field is an error. The conversions are listed in
+// columns are read. A missing column is an error unless the field is omitempty, and so is a null
+// that would become a zero, and a value that does not fit its field. The conversions are listed in
 // the package's documentation.
 func Rows[T any](pattern string) data.Source[T] { return data.Formatted[T](name, pattern) }

@@ -31,14 +31,7 @@ type reader struct {
 	cursors []*cursor
 	bad     *format.BadRecord // the first bad value of the current row
 
-	// These are for Report.
-	unread   []format.Omitted
-	fillings []filling
-	unscaled []string // fields whose decimal tag has no effect
-	gaps     []*gap   // those that were found
-	oldGaps  int      // how many of them were found before the current row
-
-	documents *format.Decoder // finds the gaps in JSON columns; nil if there are none
+	fillings []filling // for Report
 }
 
 type rowGroup struct {
@@ -136,14 +129,9 @@ func (r *reader) Read(v any) (err error) {
 			return err
 		}
 	}
-	r.oldGaps = len(r.gaps)
-	if r.documents != nil {
-		r.documents.BeginRecord()
-	}
 	r.decode(record.UnsafePointer())
 	if bad := r.bad; bad != nil {
 		r.bad = nil
-		r.Retract() // a bad record reaches no mapper
 		return bad
 	}
 	return nil

@@ -94,7 +94,7 @@ func drawnFamilies(t *testing.T) (families []exportFamily, units []sdk.Registrab
 	plain := data.Map("drawn", drawRows)
 	jobs := []*data.Reduction[drawnItem, data.NoKey, drawnRow, drawnRow]{
 		plain,
-		data.Map("drawn-strict", drawRows).Strict(),
+		data.Map("drawn-strict", drawRows),
 		data.Map("drawn-copied", drawRows, sdk.CopySlow()),
 	}
 	units = append(units, plain, drawnLines)

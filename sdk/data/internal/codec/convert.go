@@ -7,8 +7,6 @@ import (
 	"reflect"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mapreduce"
-	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
@@ -21,17 +19,15 @@ type Adapter = func(*spill.Cursor)
 // type, and keys from one kind of number to another, which keeps their order.
 //
 //go:noinline
-func AdapterOf(keys, values *Codec, stored RowTypes, notices fieldloss.Boundary) Adapter {
+func AdapterOf(keys, values *Codec, stored RowTypes) Adapter {
 	return func(c *spill.Cursor) {
 		f := &c.Part
 		if f.Format == spill.NewestFormat && f.Keys == "" && f.Values == "" {
 			c.Invalid = c.Damaged("lost its schema in an application built with release 0.2")
 			return
 		}
-		k := conversion{file: f.Name, what: "key", schema: f.Keys, form: stored.KeyType, to: keys, notices: notices}
-		v := conversion{
-			file: f.Name, what: "value", schema: f.Values, form: stored.ValueType, to: values, notices: notices,
-		}
+		k := conversion{file: f.Name, what: "key", schema: f.Keys, form: stored.KeyType, to: keys}
+		v := conversion{file: f.Name, what: "value", schema: f.Values, form: stored.ValueType, to: values}
 		var keyErr, valueErr error
 		c.ConvertKey, keyErr = k.ofKeys()
 		c.Convert, valueErr = v.ofValues()
@@ -45,7 +41,6 @@ type conversion struct {
 	schema     string // of the stored type, if that is composite
 	form       string // otherwise its name, if that is known
 	to         *Codec
-	notices    fieldloss.Boundary
 }
 
 // rewrite appends another encoding of a stored key or value. It is nil if none is needed.
@@ -121,15 +116,11 @@ func (c conversion) fromSchema(schema string) (rewrite, error) {
 		return nil, err
 	}
 	changes := from.ChangesTo(c.to.Type, "the "+c.what)
-	reportOnce := func(list *[]rowcodec.Change) {
-		for _, change := range *list {
-			c.notices.About(mapreduce.Changed, change.Field, change.Field+" "+change.Text, 0)
-		}
-		*list = nil
+	if len(changes.Always) > 0 {
+		return nil, c.mismatch(changes.Always[0])
 	}
-	reportOnce(&changes.Always)
 	v := reflect.New(c.to.Type)
-	d := format.Decoder{RawStrings: true}
+	d := format.Decoder{Stored: true}
 	return func(to, stored []byte) ([]byte, error) {
 		v.Elem().SetZero()
 		doc, retyped, err := from.Convert(nil, stored)
@@ -137,14 +128,8 @@ func (c conversion) fromSchema(schema string) (rewrite, error) {
 			// Not %w: this is no bad record, which a job could skip.
 			return to, c.mismatch(fmt.Errorf("%v", err))
 		}
-		if retyped {
-			reportOnce(&changes.IfRetyped)
-		}
-		if d.Rounded {
-			reportOnce(&changes.IfRounded)
-		}
-		if d.SawNull {
-			reportOnce(&changes.IfNull)
+		if retyped && len(changes.IfRetyped) > 0 {
+			return to, c.mismatch(changes.IfRetyped[0])
 		}
 		return c.to.Append(to, v.UnsafePointer())
 	}, nil

@@ -3,11 +3,14 @@ package export
 import (
 	"errors"
 	"fmt"
+	"go/token"
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
@@ -26,6 +29,10 @@ type Columns struct {
 
 	rest        []format.Field
 	directories []directoryColumn
+
+	// omitted checks the fields of a row that are no column, and so never reach a RowWriter.
+	omitted     fieldloss.Check
+	omittedOnce sync.Once
 }
 
 type directoryColumn struct {
@@ -58,6 +65,9 @@ func Divide(all []format.Field, by []string, textOf func(reflect.Type) Text) (*C
 		if t != reflect.TypeFor[time.Time]() {
 			column.text = textOf(t)
 		}
+		if scale := column.Scale(); scale > 0 {
+			column.text = decimalText(scale)
+		}
 		if column.text == nil {
 			return nil, fmt.Errorf("column %s has the type %v, which cannot name a directory", name, column.Type)
 		}
@@ -78,7 +88,11 @@ func structOf(columns []format.Field) reflect.Type {
 		options := structfield.ParseTag(c.Tag).Options
 		// Of two tags with one key, the first counts.
 		tag := fmt.Sprintf("json:%q %s", strings.TrimSuffix(c.Name+","+options, ","), c.Tag)
-		fields[i] = reflect.StructField{Name: fmt.Sprint("Column", i), Type: c.Type, Tag: reflect.StructTag(tag)}
+		name := strings.ToUpper(c.Name[:1]) + c.Name[1:] // errors show it
+		if !token.IsIdentifier(name) || !token.IsExported(name) || strings.HasPrefix(name, "Column") {
+			name = fmt.Sprint("Column", i)
+		}
+		fields[i] = reflect.StructField{Name: name, Type: c.Type, Tag: reflect.StructTag(tag)}
 	}
 	return reflect.StructOf(fields)
 }
@@ -110,6 +124,12 @@ func (c *Columns) CopyRest(to, row reflect.Value) {
 
 // AppendPath appends the directories of a row, each with a final slash.
 func (c *Columns) AppendPath(to []byte, row reflect.Value) (_ []byte, err error) {
+	c.omittedOnce.Do(func() { c.omitted = fieldloss.Omitted(row.Type(), RowColumns(row.Type())) })
+	if c.omitted != nil {
+		if err := c.omitted(row); err != nil {
+			return to, err
+		}
+	}
 	for i := range c.directories {
 		column := &c.directories[i]
 		if to, err = column.appendName(to, row.FieldByIndex(column.Index)); err != nil {

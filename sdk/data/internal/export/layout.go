@@ -3,7 +3,6 @@ package export
 import (
 	"bufio"
 	"compress/gzip"
-	"encoding/csv"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -12,12 +11,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
+	"github.com/fanfold/fanfold/sdk/data/internal/fieldloss"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
@@ -65,61 +66,157 @@ type rowFunc func(row reflect.Value) error
 func (f rowFunc) Write(row reflect.Value) error { return f(row) }
 func (f rowFunc) Close() error                  { return nil }
 
-// RowWriter starts a file of rows of the given type. Write errors may appear only when the
-// bufio.Writer is flushed.
-func RowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer, error) {
-	if layout == AsJSONLines {
-		documents := json.NewEncoder(to)
-		documents.SetEscapeHTML(false)
-		if codec.IsNoKey(row.Field(0).Type) {
-			return rowFunc(func(row reflect.Value) error { return documents.Encode(row.Field(1).Addr().Interface()) }), nil
-		}
-		return rowFunc(func(row reflect.Value) error { return documents.Encode(row.Addr().Interface()) }), nil
+// checkedWriter rejects the rows that its layout cannot hold.
+type checkedWriter struct {
+	format.Writer
+	check fieldloss.Check
+}
+
+func (w checkedWriter) Write(row reflect.Value) error {
+	if err := w.check(row); err != nil {
+		return err
 	}
-	columns := RowColumns(row)
-	if !layout.HasCells() {
-		if err := layout.Check(); err != nil {
-			return nil, err
-		}
-		return format.OutputOf(string(layout))(to, columns)
+	return w.Writer.Write(row)
+}
+
+// RowWriter starts a file of rows of the given type. A row that would not be read back as it is
+// causes an error. Errors of the file may appear only when the bufio.Writer is flushed.
+func RowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (w format.Writer, err error) {
+	if err := layout.Check(); err != nil {
+		return nil, err
 	}
-	cells, texts := make([]string, len(columns)), make([]func(reflect.Value) (string, error), len(columns))
-	for i, c := range columns {
-		cells[i], texts[i] = c.Name, TextOf(c.Type)
+	var check fieldloss.Check
+	switch columns := RowColumns(row); layout {
+	case AsJSONLines:
+		w, check = documentWriter(to, row), fieldloss.Values(row, fieldloss.JSON)
+	case AsLines:
+		w, check = columnWriter(to, layout, columns), fieldloss.Columns(row, columns, fieldloss.Lines)
+	case AsCSV, AsSpreadsheetCSV:
+		w, check = columnWriter(to, layout, columns), fieldloss.Columns(row, columns, fieldloss.CSV)
+	default:
+		w, err = format.OutputOf(string(layout))(to, columns)
+		check = fieldloss.Columns(row, columns, fieldloss.Parquet)
 	}
-	write := CellWriter(to, layout, cells)
-	return rowFunc(func(row reflect.Value) (err error) {
+	if err != nil || check == nil {
+		return w, err
+	}
+	return checkedWriter{w, check}, nil
+}
+
+func documentWriter(to io.Writer, row reflect.Type) rowFunc {
+	documents := json.NewEncoder(to)
+	documents.SetEscapeHTML(false)
+	if codec.IsNoKey(row.Field(0).Type) {
+		return func(row reflect.Value) error { return documents.Encode(row.Field(1).Addr().Interface()) }
+	}
+	return func(row reflect.Value) error { return documents.Encode(row.Addr().Interface()) }
+}
+
+func columnWriter(to *bufio.Writer, layout Layout, columns []format.Field) rowFunc {
+	var names []string
+	var adders []func(*format.Cells, reflect.Value) error
+	for _, c := range columns {
+		names = append(names, c.Name)
+		adders = append(adders, CellAdder(c))
+	}
+	cells, write := CellWriter(to, layout, names)
+	return func(row reflect.Value) error {
 		for i, c := range columns {
-			if cells[i], err = texts[i](row.FieldByIndex(c.Index)); err != nil {
+			if err := adders[i](cells, row.FieldByIndex(c.Index)); err != nil {
 				return fmt.Errorf("column %s: %w", c.Name, err)
 			}
 		}
-		return write(cells)
-	}), nil
+		return write()
+	}
 }
 
-// CellWriter starts a file of lines or CSV, and returns a function that writes one row. That may
-// change the cells.
-func CellWriter(to *bufio.Writer, layout Layout, header []string) func(cells []string) error {
-	if layout == AsLines {
-		return func(cells []string) error { return writeLine(to, cells) }
+// CellAdder returns a function that adds a value of a column to a row.
+func CellAdder(column format.Field) func(*format.Cells, reflect.Value) error {
+	t, inner := column.Type, column.Type
+	if inner.Kind() == reflect.Pointer {
+		inner = inner.Elem()
 	}
-	// csv.NewWriter reuses a *bufio.Writer, so rows needs no Flush of its own.
-	rows := csv.NewWriter(to)
-	if layout == AsSpreadsheetCSV {
-		escapeFormulas(header)
+	if format.IsSQLNull(inner) {
+		inner = inner.Field(0).Type
 	}
-	_ = rows.Write(header)
-	return func(cells []string) error {
+	isBytes := inner.Kind() == reflect.Slice && format.IsBytes(inner) && !format.HasMarshaler(inner)
+	isNullable, isText := t != inner, format.IsText(t)
+	text := TextOf(inner)
+	if scale := column.Scale(); scale > 0 {
+		text = decimalText(scale)
+	}
+	return func(cells *format.Cells, v reflect.Value) error {
+		if isNullable {
+			v = format.Present(v)
+		}
+		switch {
+		case !v.IsValid():
+			cells.Add("", false)
+		case isBytes:
+			cells.AddBytes(v.Bytes())
+		default:
+			cell, err := text(v)
+			cells.Add(cell, isNullable && isText)
+			return err
+		}
+		return nil
+	}
+}
+
+// decimalText formats integers that count units of 10^-scale.
+func decimalText(scale int) func(reflect.Value) (string, error) {
+	return func(v reflect.Value) (string, error) {
+		if v.CanUint() {
+			return format.DecimalText(strconv.FormatUint(v.Uint(), 10), scale), nil
+		}
+		return format.DecimalText(strconv.FormatInt(v.Int(), 10), scale), nil
+	}
+}
+
+// CellWriter starts a file of lines or CSV. write writes the cells as one row, and resets them.
+func CellWriter(to *bufio.Writer, layout Layout, header []string) (cells *format.Cells, write func() error) {
+	cells = &format.Cells{Base64: layout != AsLines}
+	write = func() error {
+		defer cells.Reset()
+		if layout == AsLines {
+			return writeLine(to, cells.Texts)
+		}
 		if layout == AsSpreadsheetCSV {
-			escapeFormulas(cells)
+			escapeFormulas(cells.Texts)
 		}
-		// Quote a single empty cell, because CSV readers skip empty lines.
-		if len(cells) == 1 && cells[0] == "" {
-			return writeLine(to, []string{`""`})
-		}
-		return rows.Write(cells)
+		return writeCSV(to, cells)
 	}
+	if layout != AsLines {
+		cells.Texts = slices.Clone(header)
+		_ = write() // the bufio.Writer keeps its error
+	}
+	return cells, write
+}
+
+// writeCSV quotes as encoding/csv does, which cannot be told to quote an empty cell. That tells an
+// empty string from null, and keeps readers from skipping a row of one cell.
+func writeCSV(to *bufio.Writer, cells *format.Cells) error {
+	for i, cell := range cells.Texts {
+		if i > 0 {
+			_ = to.WriteByte(',')
+		}
+		isEmptyText := cell == "" && (len(cells.Texts) == 1 || slices.Contains(cells.Empty, i))
+		if isEmptyText || needsQuotes(cell) {
+			cell = `"` + strings.ReplaceAll(cell, `"`, `""`) + `"`
+		}
+		_, _ = to.WriteString(cell)
+	}
+	return to.WriteByte('\n')
+}
+
+func needsQuotes(cell string) bool {
+	for i := range len(cell) {
+		if c := cell[i]; c == ',' || c == '"' || c == '\r' || c == '\n' {
+			return true
+		}
+	}
+	first, _ := utf8.DecodeRuneInString(cell)
+	return unicode.IsSpace(first) || cell == `\.` // the end of data for PostgreSQL
 }
 
 var signedNumber = regexp.MustCompile(`^[-+](\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$`)
@@ -181,7 +278,7 @@ func RenameKeys(names []string, keys int) {
 
 // spread appends a column, or the columns of its fields if it is a struct.
 func spread(columns []format.Field, c format.Field) []format.Field {
-	if c.Type.Kind() != reflect.Struct || format.HasMarshaler(c.Type) {
+	if c.Type.Kind() != reflect.Struct || format.HasMarshaler(c.Type) || format.IsSQLNull(c.Type) {
 		return append(columns, c)
 	}
 	for _, f := range format.Written(c.Type) {
@@ -197,8 +294,6 @@ func TextOf(t reflect.Type) func(reflect.Value) (string, error) {
 	case format.HasMarshaler(t):
 	case kind == reflect.String:
 		return func(v reflect.Value) (string, error) { return v.String(), nil }
-	case kind == reflect.Slice && t.Elem() == reflect.TypeFor[byte]():
-		return func(v reflect.Value) (string, error) { return string(v.Bytes()), nil }
 	case kind >= reflect.Int && kind <= reflect.Int64:
 		return func(v reflect.Value) (string, error) { return strconv.FormatInt(v.Int(), 10), nil }
 	case kind == reflect.Float32, kind == reflect.Float64: // JSON has no infinity

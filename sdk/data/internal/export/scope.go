@@ -48,7 +48,7 @@ func (c *directoryColumn) appendStated(to []byte, value string) ([]byte, error) 
 		return dir.AppendName(to)
 	}
 	// As a pointer, a text such as n/a is nil, and not the directory of the zero value.
-	parsed, _, err := format.Partition{dir}.Value(c.Name, reflect.PointerTo(t))
+	parsed, _, err := format.Partition{dir}.Value(c.Name, format.Field{Type: reflect.PointerTo(t)})
 	if err != nil || parsed.IsNil() {
 		return nil, fmt.Errorf("%.100q is no value of the column %s, whose type is %v", value, c.Name, t)
 	}

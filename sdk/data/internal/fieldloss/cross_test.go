@@ -103,14 +103,13 @@ type (
 	}
 )
 
-// sample is a value with one awkward field. It must arrive intact and without a notice, except at the
-// boundaries that the regular expressions match.
+// sample is a value with one awkward field. It must arrive intact, except at the boundaries that the
+// regular expressions match: the error there names the field, or is some other.
 type sample[T any] struct {
-	field           string
-	value           T
-	noticed, failed string
-	verbatim        string // the prefix of boundaries whose files have the value, but no source that reads it
-	latin1          bool
+	field         string
+	value         T
+	named, failed string
+	verbatim      string // the prefix of boundaries whose files have the value, but no source that reads it
 }
 
 const (
@@ -125,42 +124,42 @@ func TestValues_ArriveIntactOrTheJobNamesTheField(t *testing.T) {
 		{field: "Large", value: awkward{Large: math.MaxUint64}},
 		{field: "Float", value: awkward{Float: math.Inf(-1)}, failed: viaJSON + "|jsonl"},
 		{field: "Text", value: awkward{Text: "a,\"b\"\r\n\x00 é"}, failed: "txt"},
-		{field: "Text", value: awkward{Text: "caf\xe9"}, noticed: viaJSON + "|jsonl", failed: "parquet", latin1: true},
-		{field: "Nullable", value: awkward{Nullable: new("")}, noticed: cells},
-		{field: "Raw", value: awkward{Raw: []byte("abcd")}, noticed: "csv", verbatim: "txt"},
-		{field: "Moment", value: awkward{Moment: moment}, noticed: "parquet"},
+		{field: "Text", value: awkward{Text: "caf\xe9"}, named: viaJSON + "|jsonl", failed: "parquet|" + cells},
+		{field: "Nullable", value: awkward{Nullable: new("")}, named: "txt"},
+		{field: "Raw", value: awkward{Raw: []byte("abcd")}, verbatim: "txt"},
+		{field: "Moment", value: awkward{Moment: moment}, named: "parquet"},
 		{field: "Wrapped", value: awkward{Wrapped: stamp{moment}}},
 		{field: "Huge", value: awkward{Huge: new(big.Int).Lsh(big.NewInt(1), 100)}},
 		{field: "Level", value: awkward{Level: slog.LevelWarn + 1}},
-		{field: "Dynamic", value: awkward{Dynamic: "12"}, noticed: cells + "|parquet"},
+		{field: "Dynamic", value: awkward{Dynamic: "12"}, named: cells + "|parquet"},
 		{field: "Lists", value: awkward{Lists: map[string][]int{"": {1, -1}}}},
 		{
 			field: "Amounts", value: awkward{Amounts: map[string]big.Int{"a": *big.NewInt(1)}},
 			failed: viaJSON + "|jsonl|" + cells,
 		},
-		{field: "next", value: awkward{Nested: []inner{{N: 1, next: new(2)}}}, noticed: "."},
-		{field: "Title", value: awkward{Event: &event{moment, "launch"}}, noticed: viaJSON + "|" + files},
+		{field: "next", value: awkward{Nested: []inner{{N: 1, next: new(2)}}}, named: "."},
+		{field: "Title", value: awkward{Event: &event{moment, "launch"}}, named: viaJSON + "|" + files},
 		{field: "Label", value: awkward{Own: labeled{Label: "kept"}}},
-		{field: "Cents", value: awkward{Cents: -1234}, noticed: cells + "|jsonl"},
-		{field: "Tiny", value: awkward{Tiny: new(int32(-5))}, noticed: cells + "|jsonl"},
-		{field: "Millis", value: awkward{Millis: 1}, noticed: "parquet"},
-		{field: "Took", value: awkward{Took: time.Second}, noticed: "parquet"},
-		{field: "Exact", value: awkward{Exact: big.NewRat(617, 50)}, noticed: files},
-		{field: "Count", value: awkward{Count: &sql.NullInt64{Int64: 5, Valid: true}}, noticed: files},
+		{field: "Cents", value: awkward{Cents: -1234}, named: "jsonl"},
+		{field: "Tiny", value: awkward{Tiny: new(int32(-5))}, named: "jsonl"},
+		{field: "Millis", value: awkward{Millis: 1}, named: "parquet"},
+		{field: "Took", value: awkward{Took: time.Second}, named: "parquet"},
+		{field: "Exact", value: awkward{Exact: big.NewRat(617, 50)}, named: files},
+		{field: "Count", value: awkward{Count: &sql.NullInt64{Int64: 5, Valid: true}}, named: "jsonl"},
 		{field: "Temp", value: awkward{Weather: &weather{3}}}, // its name has a symbol
-		{field: "total", value: awkward{total: 10}, noticed: viaJSON + "|" + files},
-		{field: "users", value: awkward{users: map[int]bool{1: true}}, noticed: "."},
+		{field: "total", value: awkward{total: 10}, named: viaJSON + "|" + files},
+		{field: "users", value: awkward{users: map[int]bool{1: true}}, named: "."},
 	})
 	cross(t, []sample[joined]{{
-		field: "Product.ID", value: joined{"1", Person{1, 2}, Product{3, 4}},
-		noticed: viaJSON + "|jsonl", failed: "parquet|rows|txt",
+		field: "Person.ID", value: joined{"1", Person{1, 2}, Product{3, 4}},
+		named: viaJSON + "|jsonl", failed: "parquet|rows|txt",
 	}})
 	cross(t, []sample[lead]{
 		{field: "Contact", value: lead{"1", &Contact{"a@b"}, &Person{1, 2}}, failed: "by day|txt"},
 		{field: "Contact", value: lead{Day: "1", Contact: &Contact{"a@b"}}, failed: "by day|txt"},
 	})
 	cross(t, []sample[subscriber]{
-		{field: "Contact", value: subscriber{"1", &Contact{"a@b"}}, noticed: "txt", failed: "by day"},
+		{field: "Contact", value: subscriber{"1", &Contact{"a@b"}}, named: "txt", failed: "by day"},
 	})
 }
 
@@ -187,20 +186,19 @@ func (s sample[T]) check(t *testing.T, c *cluster) {
 		dir = ""
 		outcome := "silently changed"
 		err := pass()
-		log := c.logged()
 		switch {
+		case err != nil && s.want(name) != "an error" && strings.Contains(err.Error(), s.field+" "):
+			outcome = "an error that names it"
 		case err != nil:
 			outcome = "an error"
-		case strings.Contains(log, "."+s.field+" "):
-			outcome = "a notice"
 		case cmp.Equal(sent, got, equality):
 			outcome = "intact"
 		}
 		if want := s.want(name); outcome != want {
-			t.Errorf("%s through %s: %s, want %s (error: %v)\n%s", s.field, name, outcome, want, err, log)
+			t.Errorf("%s through %s: %s, want %s (error: %v)", s.field, name, outcome, want, err)
 		}
 		if outcome == "intact" && dir != "" {
-			checkWithDuckDB(t, name, dir, s.field, s.latin1)
+			checkWithDuckDB(t, name, dir, s.field)
 		}
 	}
 }
@@ -210,8 +208,8 @@ func (s sample[T]) want(boundary string) string {
 	switch {
 	case matches(s.failed):
 		return "an error"
-	case matches(s.noticed):
-		return "a notice"
+	case matches(s.named):
+		return "an error that names it"
 	}
 	return "intact"
 }
@@ -246,8 +244,9 @@ func boundaries[T any](c *cluster, sent, got *T, output *string) map[string]func
 		"shuffle": func() error { return errorOf(run(c, shuffle, data.List(sdk.NewJobID()))) },
 		"cache": func() error {
 			in := data.List(sdk.NewJobID())
-			must(run(c, shuffle, in))
-			c.logged()
+			if _, err := run(c, shuffle, in); err != nil {
+				return err
+			}
 			mapped = 0
 			_, err := run(c, shuffle, in)
 			if mapped > 0 {
@@ -263,14 +262,22 @@ func boundaries[T any](c *cluster, sent, got *T, output *string) map[string]func
 			})
 		},
 		"table": func() error {
-			found, err := data.Lookup(c.t.Context(), must(run(c, table, one)))
+			made, err := run(c, table, one)
+			if err != nil {
+				return err
+			}
+			found, err := data.Lookup(c.t.Context(), made)
 			*got = found[1]
 			return err
 		},
 	}
 	all["shared lookup"] = func() error {
 		p := data.SharedLookup[int, T]("p")
-		return given(p.Is(must(run(c, table, one))), func(ctx context.Context) error {
+		made, err := run(c, table, one)
+		if err != nil {
+			return err
+		}
+		return given(p.Is(made), func(ctx context.Context) error {
 			found, err := p.Get(ctx)
 			*got, _ = found.Find(1)
 			return err

@@ -2,8 +2,10 @@ package fieldloss_test
 
 import (
 	"context"
+	"database/sql"
 	"encoding/hex"
 	"fmt"
+	"math/big"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -11,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
@@ -35,7 +39,7 @@ func directoryOf(t *testing.T, contents ...string) string {
 	return dir
 }
 
-func TestFiles_ThatDisagreeAreNamed(t *testing.T) {
+func TestFiles_ThatDisagreeAreAnError(t *testing.T) {
 	type order struct {
 		ID    string
 		Price int       `json:",omitempty" parquet:",decimal(2:18)"`
@@ -54,9 +58,18 @@ func TestFiles_ThatDisagreeAreNamed(t *testing.T) {
 	}
 	type drifted struct {
 		nulls
-		ID, Price float64
-		At        time.Time
-		When      *int32
+		ID   float64
+		When *int32
+	}
+	type finer struct {
+		nulls
+		ID int32
+		At time.Time
+	}
+	type floating struct {
+		nulls
+		ID    int64
+		Price float64
 	}
 	type textual struct {
 		nulls
@@ -82,42 +95,26 @@ func TestFiles_ThatDisagreeAreNamed(t *testing.T) {
 		long := strings.Repeat(without, 20)
 		for _, test := range []struct {
 			source data.Source[order]
-			rows   string
-			want   []string
+			want   string // the rows or the error
 		}{
-			{source: documents(with, with, without), want: []string{"/c, but has one in"}},
-			{source: documents(long, with), want: []string{"/a, but has one in"}},
-			{source: documents(with, `{"id":null}`), want: []string{"[absent:ID]"}},
-			{source: documents(long+with, `{"id":""}`, "\n")},
-			{source: documents(`{"id":null}`)},
-			{source: tables(textual{ID: new("1"), When: "2024-03-01 10:00:00"}), rows: "[{10 1200}]"},
-			{source: tables(textual{When: "2024-03-01T10:00:00Z"}), want: []string{"/b, but has one in"}},
-			{
-				source: tables(drifted{ID: 1, Price: 12, At: at}), rows: "[{0 12} {10 1200}]",
-				want: []string{"[mixed:ID]", "[changed:Price]", "/b, and decimal in", "timestamp in units of 1ms"},
-			},
+			{source: documents(long, with), want: "[{0 0}]"},
+			{source: documents(long, long), want: "no document has ID"},
+			{source: documents(`{"id":null}`), want: "[{0 0}]"},
+			{source: tables(textual{ID: new("1"), When: "2024-03-01 10:00:00"}), want: "[{10 1200}]"},
+			{source: tables(textual{When: "2024-03-01T10:00:00Z"}), want: "[{10 1200}]"},
+			{source: tables(drifted{ID: 1}), want: "/a, and floating-point number in"},
+			{source: tables(finer{At: at}), want: "At depend on its column's type, which is timestamp in units of 1ms"},
+			{source: tables(floating{Price: 12}), want: "decimal tag scales only decimals"},
+			{source: tables(drifted{When: new(int32(1))}), want: "column When (integer) cannot be read into time.Time"},
 		} {
-			must(run(c, mapOnly, test.source))
-			c.wantLogged(test.want...)
+			if _, err := run(c, mapOnly, test.source); err != nil || test.want[0] != '[' {
+				wantText(t, fmt.Sprint(err), test.want)
+			}
 			test.source.SplitBytes = 256
 			for range 2 { // the second job uses the cache
-				wantText(t, rows(must(run(c, cached, test.source)), nil), test.rows)
-				c.wantLogged(test.want...)
+				wantText(t, rows(run(c, cached, test.source)), test.want)
 			}
 		}
-		_, err := run(c, mapOnly, tables(drifted{When: new(int32(1))}))
-		wantText(t, fmt.Sprint(err), "column When (integer) cannot be read into time.Time")
-	})
-}
-
-func TestFiles_WithAnEmptyCSVColumnAreNamed(t *testing.T) {
-	const header = "city,cents\n"
-	withCluster(t, func(t *testing.T, c *cluster) {
-		c.deploy(readSales)
-		must(run(c, readSales, data.CSV[sale](directoryOf(t, header+"Ulm,7\nUlm,\n", header+",7\n", header))))
-		c.wantLogged()
-		must(run(c, readSales, data.CSV[sale](directoryOf(t, header+"Ulm,7\n", header+"Ulm,\n"))))
-		c.wantLogged("/b, but has one in")
 	})
 }
 
@@ -130,36 +127,56 @@ func (u *uuid) UnmarshalText(text []byte) error {
 	return err
 }
 
-func TestKeys_WithOneTextForEachValueHaveNoNotice(t *testing.T) {
+// panicOf returns the text of a declaration's panic.
+func panicOf(declare func()) (text string) {
+	defer func() { text = fmt.Sprint(recover()) }()
+	declare()
+	return ""
+}
+
+func keyedBy[K any](context.Context, int, func(K, int)) error { return nil }
+
+func noMatch[K any](context.Context, K, int, int, func(int)) error { return nil }
+
+func TestKeys_ThatWouldSortOrMatchByTheirTextAreRefused(t *testing.T) {
 	type key struct {
 		User uuid
 		From netip.Addr
 	}
-	byKey := func(_ context.Context, n int, emit func(key, int)) error { emit(key{}, n); return nil }
-	joined := data.Join("joined", byKey, byKey, func(context.Context, key, int, int, func(int)) error { return nil })
-	sorted := data.Sort("sorted", byKey)
-	withCluster(t, func(t *testing.T, c *cluster) {
-		c.deploy(joined, sorted)
-		must(run(c, joined, data.Both(data.List(1), data.List(2))))
-		c.wantLogged()
-		must(run(c, sorted, data.List(1)))
-		c.wantLogged("[key:netip.Addr]") // 10.0.0.1 sorts before 9.0.0.1
-	})
+	data.Join("joined", keyedBy[key], keyedBy[key], noMatch[key])
+	wantText(t, panicOf(func() { data.Sort("sorted", keyedBy[key]) }), "sort by the text that the marshaler of netip.Addr")
+	wantText(t, panicOf(func() { data.Join("joined", keyedBy[stamp], keyedBy[stamp], noMatch[stamp]) }), "match by the text")
+	wantText(t, panicOf(func() {
+		data.OrderValues(data.MapReduce("ordered", identity, sum), func(int) *big.Int { return nil })
+	}), "marshaler of big.Int")
 }
 
-func TestCSV_ARowOfEmptyCellsIsNoticed(t *testing.T) {
+func TestCSV_NullsEmptyTextsDecimalsAndBytesAreReadBack(t *testing.T) {
 	type visit struct {
-		Day, Page string
-		Seconds   *int
+		Page  *string
+		Note  sql.NullString
+		Count sql.NullInt64
+		Cents *int `parquet:",decimal(2:18)"`
+		Raw   []byte
 	}
+	sent := []visit{
+		{},
+		{Page: new(""), Note: sql.NullString{Valid: true}, Count: sql.NullInt64{Valid: true}, Cents: new(-5), Raw: []byte{255}},
+	}
+	var got []visit
+	visits := data.Map("visits", func(_ context.Context, _ int, emit func(visit)) error {
+		emit(sent[0])
+		emit(sent[1])
+		return nil
+	})
+	receive := data.Map("receive", func(_ context.Context, v visit, _ func(int)) error { got = append(got, v); return nil })
 	withCluster(t, func(t *testing.T, c *cluster) {
-		visits := emitting("visits", 1, visit{Day: "1"})
-		c.deploy(visits)
-		c.logDefault()
-		table := must(run(c, visits, data.List(0)))
-		must(table.WriteRows(t.Context(), t.TempDir(), data.AsCSV))
-		c.wantLogged()
-		must(table.WriteRows(t.Context(), t.TempDir(), data.AsCSV, "day"))
-		c.wantLogged("[lost:row]")
+		c.deploy(visits, receive)
+		file := must(must(run(c, visits, data.List(0))).WriteRows(t.Context(), t.TempDir(), data.AsCSV))[0]
+		wantText(t, string(must(file.Bytes(t.Context()))), "Page,Note,Count,Cents,Raw\n,,,,\n\"\",\"\",0,-0.05,/w==\n")
+		must(run(c, receive, data.CSV[visit](file.Path)))
+		if diff := cmp.Diff(sent, got); diff != "" {
+			t.Error(diff)
+		}
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,7 +32,7 @@ func withoutNullCounts(file string) string {
 	return file[:start] + string(binary.LittleEndian.AppendUint32(doc, uint32(len(doc)))) + "PAR1"
 }
 
-func TestStrict_FindsAGapAtAnyDepth(t *testing.T) {
+func TestInput_FindsAGapAtAnyDepth(t *testing.T) {
 	type amount struct{ Cents int }
 	type order struct {
 		Tip    *amount
@@ -51,12 +50,12 @@ func TestStrict_FindsAGapAtAnyDepth(t *testing.T) {
 		ID     *int
 	}
 	one := new(1)
-	strict := data.Map("strict", func(context.Context, order, func(int)) error { return nil }).Strict("input:skipped")
+	read := data.Map("read", func(context.Context, order, func(int)) error { return nil })
 	withCluster(t, func(t *testing.T, c *cluster) {
-		c.deploy(strict)
+		c.deploy(read)
 		check := func(source data.Source[order], want string) {
 			t.Helper()
-			_, err := run(c, strict, source.SkipBad(data.BadRecords{Max: 1}))
+			_, err := run(c, read, source)
 			wantText(t, fmt.Sprint(err), want)
 		}
 		const good = `{"ID":1,"Tip":{"Cents":1}}` + "\n"
@@ -65,21 +64,20 @@ func TestStrict_FindsAGapAtAnyDepth(t *testing.T) {
 			want string
 		}{
 			{row: nullable{ID: one}, want: "<nil>"},
-			{row: nullable{ID: new(1000), Tip: &nullAmount{}}, want: "<nil>"}, // a bad record
-			{row: nullable{}, want: "[absent:ID]"},
-			{row: nullable{ID: one, Tip: &nullAmount{}}, want: "[absent:Cents]"},
-			{row: nullable{ID: one, Items: []nullAmount{{one}, {}}}, want: "[absent:Cents]"},
-			{row: nullable{ID: one, Counts: []*int{one, nil}}, want: "[absent:Counts]"},
-			{row: nullable{ID: one, Taxes: map[string]*int{"a": nil}}, want: "[absent:Taxes]"},
+			{row: nullable{}, want: "ID: the value is missing"},
+			{row: nullable{ID: one, Tip: &nullAmount{}}, want: "Cents: the value is missing"},
+			{row: nullable{ID: one, Items: []nullAmount{{one}, {}}}, want: "Cents: the value is missing"},
+			{row: nullable{ID: one, Counts: []*int{one, nil}}, want: "Counts: the value is missing"},
+			{row: nullable{ID: one, Taxes: map[string]*int{"a": nil}}, want: ": the value is missing"},
 		} {
 			check(parquet.Rows[order](directoryOf(t, withoutNullCounts(parquetOf(test.row)))), test.want)
 			check(data.JSONLines[order](directoryOf(t, good+string(must(json.Marshal(test.row))))), test.want)
 		}
 		const table = "Tip,Items,Counts,ID,Taxes\n,,,1,\n"
 		check(data.CSV[order](directoryOf(t, table)), "<nil>")
-		check(data.CSV[order](directoryOf(t, table+"null,,, ,\n")), "[absent:ID]")
+		check(data.CSV[order](directoryOf(t, table+"null,,, ,\n")), "ID: the value is missing")
 		dashes := data.ReadOptions{Null: []string{"-"}}
-		check(data.CSV[order](directoryOf(t, table+",,,-,\n")).With(dashes), "[absent:ID]")
+		check(data.CSV[order](directoryOf(t, table+",,,-,\n")).With(dashes), "ID: the value is missing")
 	})
 }
 
@@ -93,35 +91,31 @@ func TestDecoder_FindsAGapInAnyFieldOfAWideStruct(t *testing.T) {
 	whole := "{" + strings.Join(members, ",") + "}"
 	for _, name := range []string{"F0", "F63", "F64", "F129"} {
 		var d format.Decoder
-		for _, doc := range []string{whole, `{"F1":"bad"}`, strings.Replace(whole, name, "renamed", 1), whole} {
-			_ = d.JSON([]byte(doc), reflect.New(reflect.StructOf(fields)).Interface())
-		}
-		if got := d.FieldUse()[0].Gaps; !slices.Equal(got, []string{name}) {
-			t.Errorf("the gaps are %q, want %s", got, name)
-		}
+		read := func(doc string) error { return d.JSON([]byte(doc), reflect.New(reflect.StructOf(fields)).Interface()) }
+		must(0, read(whole))
+		wantText(t, fmt.Sprint(read(strings.Replace(whole, name, "renamed", 1))), name+": the value is missing")
 	}
 }
 
-func TestStrict_FindsAGapInAColumnOfJSONText(t *testing.T) {
+func TestInput_FindsAGapInAColumnOfJSONText(t *testing.T) {
 	type text struct{ Total, Counts, At string }
 	type order struct {
 		Total  struct{ Cents int } `parquet:",json"`
 		Counts []int               `parquet:",json"`
 		At     time.Time           `parquet:",json"`
 	}
-	strict := data.Map("strict", func(context.Context, order, func(int)) error { return nil }).Strict("input:skipped")
+	read := data.Map("read", func(context.Context, order, func(int)) error { return nil })
 	withCluster(t, func(t *testing.T, c *cluster) {
-		c.deploy(strict)
+		c.deploy(read)
 		const at = `"2024-03-02T00:00:00Z"`
 		for row, want := range map[text]string{
 			{`{"Cents":1}`, `[1]`, at}:       "<nil>",
-			{`{"Amount":1}`, `"bad"`, at}:    "<nil>",
-			{`{"Amount":1}`, `[1]`, at}:      "[absent:Cents]",
-			{`{"Cents":1}`, `[1, null]`, at}: "[absent:Counts]",
-			{`{"Cents":1}`, `[1]`, `null`}:   "[absent:At]",
+			{`{"Amount":1}`, `[1]`, at}:      "Cents: the value is missing",
+			{`{"Cents":1}`, `[1, null]`, at}: "Counts: the value is missing",
+			{`{"Cents":1}`, `[1]`, `null`}:   "At: the value is missing",
 		} {
 			source := parquet.Rows[order](directoryOf(t, parquetOf(row)))
-			_, err := run(c, strict, source.SkipBad(data.BadRecords{Max: 1}))
+			_, err := run(c, read, source)
 			wantText(t, fmt.Sprint(err), want)
 		}
 	})

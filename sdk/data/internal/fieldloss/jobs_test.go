@@ -1,12 +1,12 @@
 package fieldloss_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
-	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,13 +35,6 @@ func identity(_ context.Context, n int, emit func(int, int)) error { emit(n, n);
 
 func as[K comparable, V any](t data.Stored) string { return rows(data.Table[K, V]{Stored: t}, nil) }
 
-// logDefault sends the default logger, which a reader outside a task uses, to the cluster's log.
-func (c *cluster) logDefault() {
-	before := slog.Default()
-	slog.SetDefault(slog.New(slog.NewTextHandler(c, nil)))
-	c.t.Cleanup(func() { slog.SetDefault(before) })
-}
-
 func TestTable_ConvertsExactlyOrNamesBothTypes(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster) {
 		numbers := data.Sort("numbers", identity)
@@ -50,7 +43,6 @@ func TestTable_ConvertsExactlyOrNamesBothTypes(t *testing.T) {
 			return nil
 		})
 		c.deploy(numbers, wider)
-		c.logDefault()
 		of := func(n ...int) data.Stored { return must(run(c, numbers, data.List(n...))).Stored }
 		table := of(1000, 21)
 		unsigned := data.Table[uint64, uint64]{Stored: table}
@@ -66,13 +58,11 @@ func TestTable_ConvertsExactlyOrNamesBothTypes(t *testing.T) {
 		wantText(t, as[int, int8](table), "int64 1000 is out of range for int8")
 		wantText(t, as[int8, int](table), "int64 1000 is out of range for int8")
 		wantText(t, as[uint64, uint64](of(-1)), "int cannot be read as uint64")
-		c.wantLogged()
-		as[float64, float64](of(1<<53 + 1))
-		c.wantLogged("the key is rounded from int to float64", "the value is rounded")
+		wantText(t, as[float64, float64](of(1<<53+1)), "would be rounded in a float64")
 	})
 }
 
-func TestTable_NamesTheFieldsThatAConversionChanges(t *testing.T) {
+func TestTable_NamesTheFieldThatAConversionWouldChange(t *testing.T) {
 	type before struct {
 		Price, Whole float64
 		Qty          *int
@@ -80,32 +70,31 @@ func TestTable_NamesTheFieldsThatAConversionChanges(t *testing.T) {
 		Any          any
 		n            int
 	}
-	type after struct {
-		Price float32
+	type wider struct {
 		Whole int64
-		Qty   int
-		Raw   string
-		Any   any
-		Added int
+		Added *int
 		Spare int `json:",omitempty"`
-		n     int
 	}
 	withCluster(t, func(t *testing.T, c *cluster) {
-		old := emitting("old", 1, before{Price: 0.1, Whole: 1 << 62, Any: []any{time.Second, 21}, n: 1})
-		c.deploy(old)
-		c.logDefault()
+		old := emitting("old", 1, before{Price: 0.1, Whole: 1 << 62, Any: []any{21}, n: 1})
+		retyped := emitting("retyped", 1, before{Any: time.Second})
+		c.deploy(old, retyped)
+		wantText(t, rows(run(c, retyped, data.List(0))), "before.Any holds a type that would come back as decoded JSON")
 		table := must(run(c, old, data.List(0)))
-		c.wantLogged("before.Any holds a type that comes back as decoded JSON")
-		wantText(t, as[int, after](table.Stored), fmt.Sprint(after{Price: 0.1, Whole: 1 << 62, Any: []any{1e9, 21}, n: 0}))
-		c.wantLogged("Price is rounded", "Qty is zero", "Raw is converted", "Added is zero", "after.n is lost",
-			"after.Any becomes decoded JSON")
-		as[int, map[string]any](table.Stored)
-		c.wantLogged("entry Raw is converted", "entry Any becomes", "entry n is missing")
+		wantText(t, as[int, wider](table.Stored), fmt.Sprint(wider{Whole: 1 << 62}))
+		wantText(t, as[int, struct{ Price float32 }](table.Stored), `Price: "0.1" would be rounded`)
+		wantText(t, as[int, struct{ Qty int }](table.Stored), "Qty: the value is missing")
+		wantText(t, as[int, struct{ Raw string }](table.Stored), "Raw would be converted")
+		wantText(t, as[int, struct{ Added int }](table.Stored), "Added is not among the stored fields")
+		wantText(t, as[int, struct{ Whole, n int }](table.Stored), "n would be lost")
+		wantText(t, as[int, struct{ Any any }](table.Stored), "Any would become decoded JSON")
+		wantText(t, as[int, map[string]any](table.Stored), "entry Raw would be converted")
 
 		// Release 0.5 would compute these inputs without the notice.
+		table.Counters.Noticed = map[string]int64{"a notice": 0}
 		doc := must(json.Marshal(table.Source().Given(data.NewParam[data.Stored]("p").Is(table.Stored))))
-		if len(table.Counters.Notices()) != 1 || strings.Contains(string(doc), "noticed") {
-			t.Errorf("the table has the notices %v, and the input is %s", table.Counters.Notices(), doc)
+		if strings.Contains(string(doc), "noticed") {
+			t.Errorf("the input is %s", doc)
 		}
 	})
 }
@@ -118,14 +107,14 @@ func TestTable_ReadAsAMapOrWrittenWithAnAny(t *testing.T) {
 		Right
 	}
 	withCluster(t, func(t *testing.T, c *cluster) {
-		joined := emitting("joined", 1, both{Large: []int{1<<24 + 1}})
+		joined := emitting("joined", 1, both{Large: []int{1}})
 		raw := emitting[int, any]("raw", 1, []byte("hi"))
 		c.deploy(joined, raw)
-		c.logDefault()
-		as[int, map[string][2]float32](must(run(c, joined, data.List(0))).Stored)
-		c.wantLogged("entry ID gets only one", "entry Large is padded", "entry Large is rounded")
-		must(must(run(c, raw, data.List(0))).Write(t.Context(), t.TempDir(), data.AsJSONLines))
-		c.wantLogged("Row.Value holds a time or bytes")
+		table := must(run(c, joined, data.List(0))).Stored
+		wantText(t, as[int, map[string][]int](table), "entry ID would get only one")
+		wantText(t, as[int, struct{ Large [2]int }](table), "fewer elements")
+		_, err := must(run(c, raw, data.List(0))).Write(t.Context(), t.TempDir(), data.AsJSONLines)
+		wantText(t, fmt.Sprint(err), "Row.Value holds a time or bytes")
 	})
 }
 
@@ -187,32 +176,32 @@ func TestInput_NamesFieldsThatNoRecordFills(t *testing.T) {
 			source.SplitBytes = 64
 			return source
 		}
-		misspelled := strings.Repeat(`{"cust_id":1,"name":"a"}`+"\n", 8)
+		misspelled := strings.Repeat(`{"custid":1,"nome":"a"}`+"\n", 8)
 		written := must(must(run(c, export, data.List(0))).Write(t.Context(), t.TempDir(), parquet.Layout))
 		for _, test := range []struct {
 			source data.Source[order]
-			want   []string
+			want   string
 		}{
-			{source: documents("a", misspelled), want: []string{"no document has a value for CustID:"}},
-			{source: documents("a", misspelled+`{"custid":0}`)},
-			{source: documents("a", `{"custid":null,"name":""}`), want: []string{"a value for CustID:"}},
+			{source: documents("a", misspelled), want: "no document has Name:"},
+			{source: documents("a", misspelled+`{"custid":0,"name":""}`)},
+			{source: documents("a", `{"custid":null,"name":""}`), want: "CustID: the value is missing"},
 			{
 				source: documents("bad", misspelled).And(documents("good", `{"custid":1,"name":""}`)),
-				want:   []string{"bad: fieldloss_test.order: no document has a value for CustID:"},
+				want:   "bad: fieldloss_test.order: no document has Name:",
 			},
-			{source: documents("custid=1/a", misspelled)},
-			{
-				source: documents("a", `{"custid":1,"name":"","to":{"zap":1},"total":1}`),
-				want:   []string{"a value for Zip", "order.total is not read"},
-			},
+			{source: documents("name=a/a", misspelled)},
+			{source: documents("custid=1/a", `{"name":""}`)},
+			{source: documents("custid=__HIVE_DEFAULT_PARTITION__/a", `{"name":""}`), want: "the value is missing"},
+			{source: documents("a", `{"custid":1,"name":"","to":{"zap":1}}`), want: "To.Zip: the value is missing"},
+			{source: documents("a", `{"custid":1,"name":"","total":1}`), want: "order.total cannot be read"},
 			{source: data.CSV[order](c.file("a", "custid,name\n1,a\n"))},
-			{source: data.CSV[order](c.file("a", "custid,name,total\n1,a,1\n")), want: []string{"order.total is not"}},
-			{source: data.CSV[order](c.file("a", "custid,name,name\n1,a,b\n")), want: []string{"a column Name is not"}},
-			{source: parquet.Rows[order](written[0].Path), want: []string{"order.total is not read"}},
+			{source: data.CSV[order](c.file("a", "custid,name,total\n1,a,1\n")), want: "order.total cannot be read"},
+			{source: data.CSV[order](c.file("a", "custid,name,name\n1,a,b\n")), want: "column Name more than once"},
+			{source: parquet.Rows[order](written[0].Path), want: "order.total cannot be read"},
 		} {
 			for range 2 { // the second job uses the cache
-				must(run(c, read, test.source))
-				c.wantLogged(test.want...)
+				_, err := run(c, read, test.source)
+				wantText(t, fmt.Sprint(err), cmp.Or(test.want, "<nil>"))
 			}
 		}
 	})
@@ -220,10 +209,7 @@ func TestInput_NamesFieldsThatNoRecordFills(t *testing.T) {
 
 type stamp struct{ time.Time }
 
-type oddKey struct {
-	ID *int
-	At stamp
-}
+type oddKey struct{ ID *int }
 
 // oddKeyOf has a null ID for 0.
 func oddKeyOf(n int) oddKey {
@@ -233,14 +219,31 @@ func oddKeyOf(n int) oddKey {
 	return oddKey{ID: &n}
 }
 
-func TestKeys_MarshalersNullsAndPointersAreNoticed(t *testing.T) {
+func TestJoin_NullKeysMatchNothing(t *testing.T) {
 	byKey := func(_ context.Context, n int, emit func(oddKey, int)) error { emit(oddKeyOf(n), n); return nil }
-	sorted := data.Sort("sorted", byKey)
-	joined := data.Join("joined", byKey, byKey, func(_ context.Context, _ oddKey, l, _ int, emit func(int)) error {
+	inner := data.Join("inner", byKey, byKey, func(_ context.Context, _ oddKey, l, _ int, emit func(int)) error {
 		emit(l)
 		return nil
 	})
-	ordered := data.OrderValues(data.MapReduce("ordered", identity, sum), oddKeyOf)
+	var sides []string
+	outer := data.OuterJoin("outer", byKey, byKey, func(_ context.Context, _ oddKey, l, r *int, _ func(int)) error {
+		sides = append(sides, fmt.Sprint(l != nil, r != nil))
+		return nil
+	}).Partitions(1)
+	withCluster(t, func(t *testing.T, c *cluster) {
+		c.deploy(inner, outer)
+		in := data.Both(data.List(0, 0, 1), data.List(0, 1))
+		if pairs := must(run(c, inner, in)); pairs.Rows != 1 {
+			t.Errorf("the join has %d rows, want 1", pairs.Rows)
+		}
+		must(run(c, outer, in))
+		slices.Sort(sides)
+		wantText(t, fmt.Sprint(sides), "[false true true false true false true true]")
+	})
+}
+
+func TestLookup_FindsPointerKeysOnlyIfItIsShared(t *testing.T) {
+	sorted := data.Sort("sorted", func(_ context.Context, n int, emit func(oddKey, int)) error { emit(oddKeyOf(n), n); return nil })
 	lookup := data.SharedLookup[oddKey, int]("lookup")
 	find := data.Sort("find", func(ctx context.Context, n int, emit func(int, int)) error {
 		table, err := lookup.Get(ctx)
@@ -250,20 +253,11 @@ func TestKeys_MarshalersNullsAndPointersAreNoticed(t *testing.T) {
 		return err
 	})
 	withCluster(t, func(t *testing.T, c *cluster) {
-		c.deploy(sorted, joined, ordered, find)
-		c.logDefault()
+		c.deploy(sorted, find)
 		table := must(run(c, sorted, data.List(0, 9)))
-		c.wantLogged("Sort: keys sort by the text that the marshaler of fieldloss_test.stamp writes")
-		must(run(c, ordered, data.List(1)))
-		c.wantLogged("OrderValues: keys sort by the text")
-		if pairs := must(run(c, joined, data.Both(data.List(0, 0, 1), data.List(0, 0, 0, 1)))); pairs.Rows != 7 {
-			t.Errorf("the join has %d rows", pairs.Rows)
-		}
-		c.wantLogged("Join: keys match by the text", "count=6")
-		must(data.Lookup(t.Context(), table))
-		c.wantLogged("compares pointers by address")
+		_, err := data.Lookup(t.Context(), table)
+		wantText(t, fmt.Sprint(err), "use data.SharedLookup")
 		wantText(t, rows(run(c, find, data.List(8, 9).Given(lookup.Is(table)))), "[{9 9}]")
-		c.wantLogged("lookup: keys match by the text", "the table has a null key")
 	})
 }
 
@@ -334,8 +328,7 @@ func TestSlips_AreNotSilent(t *testing.T) {
 		wantText(t, rows(job.Await(ctx)), place)
 		c.wantLogged(place)
 
-		must(run(c, ordered, data.List(1)))
-		c.wantLogged("an order by int, which a worker lacks")
+		wantText(t, rows(run(c, ordered, data.List(1))), "an order by int, which a worker lacks")
 		c.deploy(ordered)
 		must(run(c, ordered, data.List(1)))
 		c.wantLogged()

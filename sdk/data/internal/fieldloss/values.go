@@ -1,13 +1,13 @@
 package fieldloss
 
 import (
+	"errors"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 	"unicode/utf8"
 
-	"github.com/fanfold/fanfold/sdk/api/mapreduce"
+	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 )
@@ -15,38 +15,45 @@ import (
 // Medium is an encoding of values.
 type Medium int
 
-// The media. All but Decoded describe values that are being written.
+// The media.
 const (
 	Stored  Medium = iota // package rowcodec
-	JSON                  // encoding/json
+	Passed                // encoding/json, in a list or a parameter
+	JSON                  // encoding/json, in a file
 	Lines                 // a cell between tabs
 	CSV                   // a cell that data.CSV may read again
 	Parquet               // a column
-	// Decoded values have come through encoding/json. Their originals are unknown, so a field that
-	// JSON cannot carry counts as lost.
-	Decoded
 )
 
-// Check reports what a value loses. Call it only after the value has been encoded, which rules out
-// cycles. It visits only the fields that can lose something, and is nil for a type without any, so
-// most jobs pay nothing. It is not safe for concurrent use.
-type Check func(v reflect.Value)
+// Check returns a permanent error if a value would lose something. The value must have no cycles. A
+// Check visits only the fields that can lose something, and is nil for a type without any, so most
+// jobs pay nothing. It is not safe for concurrent use.
+type Check func(v reflect.Value) error
 
 // Values returns the Check of a type, or nil.
-func (b Boundary) Values(t reflect.Type, m Medium) Check {
-	return b.compiler().of(place{typ: t, medium: m, name: "the value"})
+func Values(t reflect.Type, m Medium) Check {
+	return compiler{}.of(place{typ: t, medium: m, name: "the value"})
 }
 
 // Columns returns the Check of a row that is written as the given columns, or nil.
-func (b Boundary) Columns(row reflect.Type, columns []format.Field, m Medium) Check {
-	c := b.compiler()
-	check := c.fields(place{typ: row, medium: m}, columns)
-	if m != CSV || len(columns) != 1 || !isStringPointer(columns[0].Type) {
+func Columns(row reflect.Type, columns []format.Field, m Medium) Check {
+	check := compiler{}.fields(place{typ: row, medium: m}, columns)
+	if m != CSV || len(columns) != 1 || !isNullableText(columns[0].Type) {
 		return check
 	}
-	only := columns[0]
-	const text = "is nil, which CSV with one column cannot tell from an empty string: " + otherFormat
-	return all(check, inField(only.Index, c.when(reflect.Value.IsNil, only.Name, text)))
+	// Most readers skip an empty line.
+	const text = "is null, which CSV with one column cannot tell from an empty string: " + otherFormat
+	return all(check, inField(columns[0].Index, when(reflect.Value.IsZero, columns[0].Name, text)))
+}
+
+// Omitted returns the Check, or nil, of the fields of a struct that are not among the carried ones.
+// It is safe for concurrent use.
+func Omitted(t reflect.Type, carried []format.Field) Check {
+	var checks []Check
+	for _, f := range format.OmittedFrom(t, carried) {
+		checks = append(checks, omitted(f))
+	}
+	return all(checks...)
 }
 
 const otherFormat = "write JSON Lines or Parquet"
@@ -66,25 +73,22 @@ func (p place) with(t reflect.Type, copied bool) place {
 	return p
 }
 
-type compiler struct {
-	Boundary
-	known map[place]Check
-}
-
-func (b Boundary) compiler() compiler { return compiler{Boundary: b, known: map[place]Check{}} }
+// compiler has the checks that it has compiled.
+type compiler map[place]Check
 
 func (c compiler) of(p place) Check {
-	if known, ok := c.known[p]; ok {
+	if known, ok := c[p]; ok {
 		return known
 	}
 	var check Check
-	c.known[p] = func(v reflect.Value) { // for a type that contains itself
-		if check != nil {
-			check(v)
+	c[p] = func(v reflect.Value) error { // for a type that contains itself
+		if check == nil {
+			return nil
 		}
+		return check(v)
 	}
 	check = c.compile(p)
-	c.known[p] = check
+	c[p] = check
 	return check
 }
 
@@ -93,20 +97,23 @@ func (c compiler) compile(p place) Check {
 	case p.medium == Lines, p.medium == CSV:
 		return c.cell(p)
 	case p.medium == Parquet && t == timeType:
-		return c.when(hasNanoseconds, p.name, `is cut to microseconds: tag it parquet:",timestamp(nanosecond)"`)
+		return when(hasNanoseconds, p.name, `would be cut to microseconds: tag it parquet:",timestamp(nanosecond)"`)
 	case p.medium == Stored && (t.Kind() == reflect.Interface || t == reflect.TypeFor[map[string]any]()):
 		changes := func(v reflect.Value) bool { return !rowcodec.KeepsTypes(v.Interface()) }
-		return c.when(changes, p.name, "holds a type that comes back as decoded JSON: use a concrete type, not any")
+		return when(changes, p.name, "holds a type that would come back as decoded JSON: use a concrete type, not any")
 	case p.medium.isFile() && t == ratType:
-		return c.when(isFraction, p.name, "is written as a fraction, such as 617/50: write its FloatString")
-	case p.medium.isFile() && format.IsSQLNull(t):
-		return c.when(always, p.name, "is written as a struct with the field Valid, and never as null: use a pointer")
+		return when(isFraction, p.name, "would be written as a fraction, such as 617/50: write its FloatString")
+	case p.medium == JSON && format.IsSQLNull(t):
+		return when(always, p.name, "would be written as an object with the member Valid: use a pointer")
 	case p.marshals():
 		return c.promoted(p)
 	}
 	switch t := p.typ; t.Kind() {
 	case reflect.String:
-		return c.text(p)
+		if p.medium == JSON || p.medium == Passed {
+			invalid := func(v reflect.Value) bool { return !utf8.ValidString(v.String()) }
+			return when(invalid, p.name, "has bytes that are not UTF-8, which JSON would replace: use []byte")
+		}
 	case reflect.Struct:
 		return c.fields(p, p.carried())
 	case reflect.Interface:
@@ -121,53 +128,37 @@ func (c compiler) compile(p place) Check {
 	return nil
 }
 
-// when returns a Check that counts the values of a field for which changes is true.
-func (c compiler) when(changes func(reflect.Value) bool, field, text string) Check {
-	return c.counting(changes, c.labeled(mapreduce.Changed, field, field+" "+text))
-}
-
-func (b Boundary) counting(lost func(reflect.Value) bool, text string) Check {
-	return func(v reflect.Value) {
-		if lost(v) {
-			b.set.add(text, 1)
+// when returns a Check that fails for the values of a field for which changes is true.
+func when(changes func(reflect.Value) bool, field, text string) Check {
+	err := sdk.Permanent(errors.New(field + " " + text))
+	return func(v reflect.Value) error {
+		if changes(v) {
+			return err
 		}
+		return nil
 	}
-}
-
-func (c compiler) text(p place) Check {
-	switch p.medium {
-	case JSON:
-		invalid := func(v reflect.Value) bool { return !utf8.ValidString(v.String()) }
-		return c.when(invalid, p.name, "has bytes that are not UTF-8, which JSON replaces: use []byte")
-	case Decoded:
-		return func(v reflect.Value) {
-			if strings.ContainsRune(v.String(), utf8.RuneError) {
-				const text = " has U+FFFD, by which JSON replaces bytes that are not UTF-8: use []byte"
-				c.About(mapreduce.Changed, p.name, p.name+text, 0)
-			}
-		}
-	}
-	return nil
 }
 
 // cell follows the writer of cells, which uses JSON for all but strings, bytes and numbers.
 func (c compiler) cell(p place) Check {
 	t := p.typ
-	readable := p.medium == CSV
-	p.medium = JSON
 	switch {
 	case p.marshals():
-	case t.Kind() == reflect.String:
+	case p.medium == Lines && isNullableText(t):
+		empty := func(v reflect.Value) bool { return !v.IsZero() && format.Present(v).Len() == 0 }
+		return when(empty, p.name, "is an empty string, which a line cannot tell from null: write CSV")
+	case format.IsText(t) && (t.Kind() != reflect.Pointer || !format.HasMarshaler(t.Elem())):
 		return nil
-	case readable && t.Kind() == reflect.Slice && t.Elem() == reflect.TypeFor[byte]():
-		return c.when(hasContent, p.name, "is written verbatim, but data.CSV reads []byte as base64: use a string")
-	case isStringPointer(t):
-		empty := func(v reflect.Value) bool { return !v.IsNil() && v.Elem().Len() == 0 }
-		return all(c.of(p), c.when(empty, p.name, "is an empty string, which is written like nil: "+otherFormat))
+	case format.IsSQLNull(t):
+		return inField([]int{0}, c.of(p.with(t.Field(0).Type, false)))
+	case t.Kind() == reflect.Pointer && format.IsSQLNull(t.Elem()):
+		return inTarget(c.of(p.with(t.Elem(), false)))
 	case t.Kind() == reflect.Interface:
+		p.medium = JSON
 		const text = "holds a string that a cell cannot tell from another type: " + otherFormat
-		return all(c.of(p), c.when(holdsAmbiguousText, p.name, text))
+		return all(c.of(p), when(holdsAmbiguousText, p.name, text))
 	}
+	p.medium = JSON
 	return c.of(p)
 }
 
@@ -175,17 +166,17 @@ func (c compiler) cell(p place) Check {
 func (c compiler) dynamic(p place) Check {
 	if p.medium == Parquet {
 		p.medium = JSON
-		const text = "is written as JSON, which parquet.Rows reads into an any as text: use a concrete type"
-		return all(c.of(p), c.when(hasContent, p.name, text))
+		const text = "would be written as JSON, which parquet.Rows reads into an any as text: use a concrete type"
+		return all(c.of(p), when(hasContent, p.name, text))
 	}
 	becomesText := func(v reflect.Value) bool { return v.Type() == timeType || v.Type() == reflect.TypeFor[[]byte]() }
-	checkType := c.when(becomesText, p.name, "holds a time or bytes, which come back as a string: use a concrete type")
-	return inTarget(func(v reflect.Value) {
-		checkType(v)
+	checkType := when(becomesText, p.name, "holds a time or bytes, which would come back as a string: use a concrete type")
+	return inTarget(all(checkType, func(v reflect.Value) error {
 		if check := c.of(p.with(v.Type(), true)); check != nil {
-			check(v)
+			return check(v)
 		}
-	})
+		return nil
+	}))
 }
 
 // fields checks the fields of a struct that the medium carries, and reports the content of the rest.
@@ -200,12 +191,9 @@ func (c compiler) fields(p place, carried []format.Field) Check {
 		}
 		field := p.with(f.Type, p.copied)
 		field.name = format.PathOf(p.typ, f.Index)
-		checks = append(checks, inField(f.Index, all(c.of(field), c.jsonName(field, tag), c.unit(field, options))))
+		checks = append(checks, inField(f.Index, all(c.of(field), jsonName(field, tag), unit(field, options))))
 	}
-	for _, f := range format.OmittedFrom(p.typ, carried) {
-		checks = append(checks, c.omitted(p, f))
-	}
-	return all(checks...)
+	return all(append(checks, Omitted(p.typ, carried))...)
 }
 
 // promoted checks a type with a marshaler. That is trusted, unless it belongs to an embedded field
@@ -218,18 +206,13 @@ func (c compiler) promoted(p place) Check {
 	checks := []Check{inField(owner.Index, c.promoted(p.with(owner.Type, p.copied)))}
 	for _, f := range format.OmittedFrom(p.typ, []format.Field{{Index: owner.Index}}) {
 		f.Reason = "the marshaler of the embedded " + owner.Name + " writes the whole struct: give that field a name"
-		checks = append(checks, c.omitted(p, f))
+		checks = append(checks, omitted(f))
 	}
 	return all(checks...)
 }
 
-func (c compiler) omitted(p place, f format.Omitted) Check {
-	text := f.Path + " is lost, because " + f.Reason
-	if p.medium == Decoded {
-		c.About(mapreduce.Lost, f.Path, text, 0)
-		return nil
-	}
-	return inField(f.Index, c.counting(hasContent, c.labeled(mapreduce.Lost, f.Path, text)))
+func omitted(f format.Omitted) Check {
+	return inField(f.Index, when(hasContent, f.Path, "would be lost, because "+f.Reason))
 }
 
 var timeType = reflect.TypeFor[time.Time]()
@@ -246,9 +229,7 @@ func hasContent(v reflect.Value) bool {
 	return !v.IsZero()
 }
 
-func isStringPointer(t reflect.Type) bool {
-	return t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.String
-}
+func isNullableText(t reflect.Type) bool { return format.IsText(t) && t.Kind() != reflect.String }
 
 // holdsAmbiguousText reports whether an interface has a string that is not read back from a cell.
 func holdsAmbiguousText(v reflect.Value) bool {
@@ -268,10 +249,13 @@ func all(checks ...Check) Check {
 	if len(checks) == 0 {
 		return nil
 	}
-	return func(v reflect.Value) {
+	return func(v reflect.Value) error {
 		for _, check := range checks {
-			check(v)
+			if err := check(v); err != nil {
+				return err
+			}
 		}
+		return nil
 	}
 }
 
@@ -279,10 +263,11 @@ func inField(index []int, check Check) Check {
 	if check == nil {
 		return nil
 	}
-	return func(v reflect.Value) {
+	return func(v reflect.Value) error {
 		if field, err := v.FieldByIndexErr(index); err == nil { // not behind a nil pointer
-			check(field)
+			return check(field)
 		}
+		return nil
 	}
 }
 
@@ -290,10 +275,11 @@ func inTarget(check Check) Check {
 	if check == nil {
 		return nil
 	}
-	return func(v reflect.Value) {
-		if !v.IsNil() {
-			check(v.Elem())
+	return func(v reflect.Value) error {
+		if v.IsNil() {
+			return nil
 		}
+		return check(v.Elem())
 	}
 }
 
@@ -301,14 +287,18 @@ func inElements(keys, values Check) Check {
 	if keys == nil && values == nil {
 		return nil
 	}
-	return func(v reflect.Value) {
+	return func(v reflect.Value) (err error) {
 		for key, value := range v.Seq2() {
 			if keys != nil {
-				keys(key)
+				err = keys(key)
 			}
-			if values != nil {
-				values(value)
+			if values != nil && err == nil {
+				err = values(value)
+			}
+			if err != nil {
+				break
 			}
 		}
+		return err
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/api/mapreduce"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
@@ -13,7 +12,7 @@ import (
 // Readers honor some tags and types that writers do not. A round trip hides most of that, but other
 // programs get something else than what was read.
 
-func (m Medium) isFile() bool { return m != Stored && m != Decoded }
+func (m Medium) isFile() bool { return m != Stored && m != Passed }
 
 func always(reflect.Value) bool { return true }
 
@@ -25,35 +24,37 @@ func isFraction(v reflect.Value) bool {
 }
 
 // jsonName checks for a name in a tag that encoding/json rejects.
-func (c compiler) jsonName(p place, tag reflect.StructTag) Check {
+func jsonName(p place, tag reflect.StructTag) Check {
 	name := structfield.ParseTag(tag).Name
-	isJSON := p.medium == JSON || p.medium == Decoded
+	isJSON := p.medium == JSON || p.medium == Passed
 	if !isJSON || structfield.JSON.Name(name) == name {
 		return nil
 	}
-	return c.when(always, p.name, "is not written as "+name+", a name that encoding/json rejects: remove its symbols")
+	return when(always, p.name, "cannot be written as "+name+", a name that encoding/json rejects: remove its symbols")
 }
 
 // unit checks for a scale or a unit of time that the medium does not record.
-func (c compiler) unit(p place, tag format.ParquetTag) Check {
+func unit(p place, tag format.ParquetTag) Check {
 	t := scalarOf(p.typ)
 	if !p.medium.isFile() || format.HasMarshaler(t) {
 		return nil
 	}
 	isInteger := reflect.Int <= t.Kind() && t.Kind() <= reflect.Uintptr
 	isDuration := t == reflect.TypeFor[time.Duration]()
+	isCell := p.medium == CSV || p.medium == Lines
 	switch {
 	case tag.Decimal && format.IsBytes(t):
-		return c.when(hasContent, p.name, "is written as bytes, not as a decimal: use an integer or a string")
+		return when(hasContent, p.name, "would be written as bytes, not as a decimal: use an integer or a string")
 	case !isInteger:
+	case tag.Scaled() && isCell && (p.typ == t || p.typ == reflect.PointerTo(t)): // its writer knows the tag
 	case tag.Scaled() && p.medium != Parquet:
-		return c.when(hasContent, p.name, "is written without its decimal point, as 1234 for 12.34: "+
-			"write Parquet, or a field without the decimal tag")
+		return when(hasContent, p.name, "would be written without its decimal point, as 1234 for 12.34: "+
+			"write CSV or Parquet, or a field without the decimal tag")
 	case p.medium != Parquet:
 	case isDuration && tag.Unit > time.Nanosecond:
-		return c.when(hasContent, p.name, "is written in nanoseconds, but read in its tag's unit: remove the tag")
+		return when(hasContent, p.name, "would be written in nanoseconds, but read in its tag's unit: remove the tag")
 	case !isDuration && tag.Unit != 0:
-		return c.when(hasContent, p.name, "is written as a plain integer, not as a time: use time.Time")
+		return when(hasContent, p.name, "would be written as a plain integer, not as a time: use time.Time")
 	}
 	return nil
 }
@@ -70,27 +71,4 @@ func scalarOf(t reflect.Type) reflect.Type {
 		t = t.Elem()
 	}
 	return t
-}
-
-// WithBlankRows extends a Check, which may be nil, to rows whose CSV cells are all empty.
-func (b Boundary) WithBlankRows(check Check, columns []format.Field) Check {
-	if len(columns) < 2 { // a single empty cell is quoted
-		return check
-	}
-	for _, c := range columns {
-		isText := c.Type.Kind() == reflect.String
-		if !isText && !format.IsNilable(c.Type) {
-			return check
-		}
-	}
-	isBlank := func(row reflect.Value) bool {
-		for i := range columns {
-			if !row.FieldByIndex(columns[i].Index).IsZero() {
-				return false
-			}
-		}
-		return true
-	}
-	const text = "a row has only empty cells, so data.CSV skips it unless KeepBlankRows is set: " + otherFormat
-	return all(check, b.counting(isBlank, b.labeled(mapreduce.Lost, "row", text)))
 }

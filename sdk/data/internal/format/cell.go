@@ -5,6 +5,7 @@ import (
 	"encoding"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -15,8 +16,8 @@ import (
 	"unsafe"
 )
 
-// Cell decodes the text of a CSV cell into the zeroed destination. A null cell leaves it unchanged.
-// For a string type, a quoted cell is never null.
+// Cell decodes the text of a CSV cell into the zeroed destination. A null cell leaves it unchanged,
+// or is an error if the type needs a value. For a string type, a quoted cell is never null.
 type Cell func(d *Decoder, text []byte, quoted bool, to unsafe.Pointer) error
 
 // setter decodes text that is known not to be null.
@@ -31,6 +32,52 @@ func CellOf(t reflect.Type) Cell {
 		cell, _ = cells.LoadOrStore(t, withShortcut(t, compileCell(t)))
 	}
 	return cell.(Cell)
+}
+
+// FieldCell is like CellOf, but honors a field's tags. The result is for one column of one file.
+func FieldCell(f Field) Cell {
+	cell := CellOf(f.Type)
+	if scale := f.Scale(); scale > 0 {
+		cell = scaledCell(cell, scale)
+	}
+	if !f.Optional || !NeedsValue(f.Type) {
+		return cell
+	}
+	return func(d *Decoder, text []byte, quoted bool, to unsafe.Pointer) error {
+		err := cell(d, text, quoted, to)
+		if _, isNull := err.(*missingError); isNull {
+			return nil
+		}
+		return err
+	}
+}
+
+// ErrMixedScale is about a whole column, so no job may skip it.
+var ErrMixedScale = errors.New("some numbers have a decimal point and some have none, " +
+	"so the field's decimal tag is ambiguous: use a float64 or a json.Number")
+
+// scaledCell reads 12.34 as 1234 cents. As in Parquet, integers are cents already.
+func scaledCell(cell Cell, scale int) Cell {
+	var sawPoint, sawInteger bool
+	return func(d *Decoder, text []byte, quoted bool, to unsafe.Pointer) error {
+		d.scale = scale
+		err := cell(d, text, quoted, to)
+		d.scale = 0
+		point := byte('.')
+		if d.DecimalComma {
+			point = ','
+		}
+		if err != nil || !bytes.ContainsAny(text, "123456789") { // null, or zero in any unit
+			return err
+		}
+		hasPoint := bytes.IndexByte(text, point) >= 0
+		sawPoint = sawPoint || hasPoint
+		sawInteger = sawInteger || !hasPoint
+		if sawPoint && sawInteger {
+			return ErrMixedScale
+		}
+		return nil
+	}
 }
 
 // withShortcut returns a Cell like general, which needs one call instead of four for the commonest
@@ -66,9 +113,19 @@ func withShortcut(t reflect.Type, general Cell) Cell {
 	return general
 }
 
+// IsText reports whether a type is a string, or a string that can be null.
+func IsText(t reflect.Type) bool {
+	if IsSQLNull(t) {
+		t = t.Field(0).Type
+	} else if t.Kind() == reflect.Pointer && !unmarshals(t.Elem()) {
+		t = t.Elem()
+	}
+	return t.Kind() == reflect.String
+}
+
 func compileCell(t reflect.Type) Cell {
 	set := setterOf(t)
-	if t.Kind() == reflect.String || (t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.String && !unmarshals(t.Elem())) {
+	if IsText(t) {
 		return func(d *Decoder, text []byte, quoted bool, to unsafe.Pointer) error {
 			if !quoted && (len(text) == 0 || (d.Null != nil && slices.Contains(d.Null, view(text)))) {
 				return nil
@@ -76,19 +133,13 @@ func compileCell(t reflect.Type) Cell {
 			return set(d, text, to)
 		}
 	}
-	hasNoNull := t == timeType || t.Kind() == reflect.Bool || numberOf(t) != nil
+	missing := Missing(t)
 	return func(d *Decoder, text []byte, _ bool, to unsafe.Pointer) error {
 		// Most cells begin and end with a digit, and need neither trimming nor a look-up.
 		if d.Null != nil || len(text) == 0 || text[0]-'0' > 9 || text[len(text)-1]-'0' > 9 {
 			text = bytes.TrimSpace(text)
 			if d.isNull(view(text), t) {
-				if hasNoNull && len(text) > 0 && d.Null == nil {
-					d.CellsReadAsZero++
-					d.added.zeros++
-				} else {
-					d.NullCell = true
-				}
-				return nil
+				return missing
 			}
 		}
 		return set(d, text, to)
@@ -124,6 +175,8 @@ func setterOf(t reflect.Type) setter {
 		}
 	case unmarshals(t):
 		return customSetter(t)
+	case IsSQLNull(t):
+		return sqlSetter(t)
 	case t.Kind() == reflect.Pointer && t.Elem().Kind() != reflect.Pointer:
 		set := setterOf(t.Elem())
 		if unmarshals(t.Elem()) && t.Elem() != timeType {
@@ -150,15 +203,34 @@ func setterOf(t reflect.Type) setter {
 	return jsonSetter(t)
 }
 
-func (d *Decoder) setString(text []byte, to unsafe.Pointer) error {
-	if !utf8.Valid(text) {
-		if d.Encoding != "" {
-			return fmt.Errorf("%s is not valid UTF-8: check ReadOptions.Encoding", clipped(text))
+// sqlSetter returns the setter for a type like sql.NullInt64.
+func sqlSetter(t reflect.Type) setter {
+	set, setWhole := setterOf(t.Field(0).Type), jsonSetter(t)
+	whole := []byte(`{"` + t.Field(0).Name + `":`) // as release 0.9 exported it
+	valid := t.Field(1).Offset
+	return func(d *Decoder, text []byte, to unsafe.Pointer) error {
+		if bytes.HasPrefix(text, whole) && bytes.Contains(text, []byte(`,"Valid":`)) {
+			return setWhole(d, text, to)
 		}
-		d.SawInvalidUTF8 = true
+		*(*bool)(unsafe.Add(to, valid)) = true
+		return set(d, text, to)
 	}
-	*(*string)(to) = d.Text(text)
+}
+
+// CheckText returns an error for text that is not in the file's encoding.
+func (d *Decoder) CheckText(text []byte) error {
+	switch {
+	case !utf8.Valid(text):
+		return fmt.Errorf("%s is not valid UTF-8: set ReadOptions.Encoding, such as to windows-1252", clipped(text))
+	case d.Converted && bytes.ContainsRune(text, utf8.RuneError):
+		return fmt.Errorf("%s is not valid %s: correct ReadOptions.Encoding", clipped(text), d.Encoding)
+	}
 	return nil
+}
+
+func (d *Decoder) setString(text []byte, to unsafe.Pointer) error {
+	*(*string)(to) = d.Text(text)
+	return d.CheckText(text)
 }
 
 func setBool(_ *Decoder, text []byte, to unsafe.Pointer) error {
@@ -180,15 +252,29 @@ func (n *number) setCell(d *Decoder, text []byte, to unsafe.Pointer) error {
 			return fmt.Errorf("%s has a decimal point, but ReadOptions.DecimalComma is set", clipped(text))
 		}
 		plain = d.scratch
-	} else if d.Semicolons && !n.float && bytes.IndexByte(text, '.') >= 0 && groupsThousands(text) {
-		return fmt.Errorf("%s is ambiguous: set ReadOptions.DecimalComma if the point groups thousands, or else ReadOptions.Delimiter", clipped(text))
+	} else if d.Semicolons && groupsThousands(text) {
+		return fmt.Errorf("%s is ambiguous: set ReadOptions.DecimalComma if the point groups thousands, "+
+			"or else ReadOptions.Delimiter", clipped(text))
+	}
+	if d.scale > 0 && bytes.IndexByte(plain, '.') >= 0 {
+		plain = fmt.Appendf(nil, "%se%d", plain, d.scale)
 	}
 	err := n.set(plain, to)
-	switch {
-	case err == nil:
+	if err == nil {
 		return nil
-	case err == errSyntax && !d.DecimalComma && bytes.IndexByte(text, ',') >= 0:
-		return fmt.Errorf("%w: set ReadOptions.DecimalComma if the comma is a decimal separator", n.describe(text, err))
+	}
+	const (
+		comma   = "set ReadOptions.DecimalComma if the comma is a decimal separator"
+		grouped = "save the file without thousands separators, or read the column as a string"
+	)
+	mayBeDecimal := !d.DecimalComma && commaDecimal.Match(text)
+	switch isGrouped := groupedNumber.Match(text); {
+	case isGrouped && mayBeDecimal:
+		return fmt.Errorf("%s is ambiguous: %s; otherwise %s", clipped(text), comma, grouped)
+	case isGrouped:
+		return fmt.Errorf("%s has thousands separators: %s", clipped(text), grouped)
+	case mayBeDecimal:
+		return fmt.Errorf("%w: %s", n.describe(text, err), comma)
 	}
 	return n.describe(text, err)
 }
@@ -222,6 +308,9 @@ func jsonSetter(t reflect.Type) setter {
 	decode := jsonOf(t)
 	return func(d *Decoder, text []byte, to unsafe.Pointer) error {
 		err := d.document(text, decode, to)
+		if isMissing(err) {
+			return fmt.Errorf("%v", err) // omitempty does not apply within the cell
+		}
 		if err == nil || d.document(AppendJSONString(nil, text), decode, to) == nil {
 			return nil
 		}

@@ -9,8 +9,7 @@ import (
 	"unsafe"
 )
 
-// Options mirrors data.ReadOptions, which documents the fields. Its type name and fields are part
-// of the cache keys of data.Reduction.Reuse.
+// Options mirrors data.ReadOptions, which documents the fields.
 type Options struct {
 	Encoding      string
 	SkipLines     int
@@ -24,7 +23,6 @@ type Options struct {
 	StrictQuotes  bool
 	SkipBlankRows bool
 	KeepBlankRows bool
-	StrictHeader  bool
 }
 
 // Decoder converts CSV cells and JSON documents to Go values. The conversions are compiled once for
@@ -36,40 +34,27 @@ type Decoder struct {
 	Options
 	// Semicolons is set for a file whose delimiter suggests that a point may group thousands.
 	Semicolons bool
-	// RawStrings makes JSON strings keep bytes that are not UTF-8, which are otherwise an error.
-	RawStrings bool
-	// SawInvalidUTF8 is set once a cell that is not valid UTF-8 has been stored in a string.
-	SawInvalidUTF8 bool
-	// HeaderWarning describes duplicate columns. Only the range with a file's first record sets it.
-	HeaderWarning string
-	// LinesIgnored, CellsReadAsZero and RecordsUnmatched are as in data.Counters.
-	LinesIgnored, CellsReadAsZero, RecordsUnmatched int64
-	// Unread lists the fields whose CSV columns are not read.
-	Unread []Omitted
-	// Rounded is set once a JSON number has changed to fit a float. It needs RawStrings, as only
-	// stored numbers are exact.
-	Rounded bool
-	// SawNull is set once a JSON null has been read into something other than a pointer or an any.
-	SawNull bool
-	// NullCell is set by a null cell that is not for a string, and not among CellsReadAsZero.
-	NullCell bool
+	// Converted is set for text from an encoding that has no U+FFFD, so that it marks invalid bytes.
+	Converted bool
+	// Stored is set for JSON that was made from a stored value. Its strings keep bytes that are not
+	// UTF-8, and its numbers are exact, so a float must not round them.
+	Stored bool
+	// Supplied has the directories that fill the fields of a record that its document lacks.
+	Supplied Partition
+	// LinesIgnored is as in data.Counters.
+	LinesIgnored int64
 
 	arena   []byte // room for the next strings
 	scratch []byte
 	doc     []byte
 	depth   int
-	zone    *time.Location // of the last time with an offset
-	offset  int
+	scale   int      // of the decimal tag of the current cell's field
+	layouts []string // the default ones that have matched a time
 
-	structs    []*structUse
-	lastType   reflect.Type
-	lastJSON   jsonFunc
-	lastFields []Field // nil unless lastType points to a struct
-
-	newGaps      []gap  // that the current record is the first to have
-	wideFilled   []bool // by field, for each open object with more than maskFields
-	nullElements int    // of lists and maps, that were read as zero and are not yet a field's gap
-	added        additions
+	structs   []*structUse
+	lastType  reflect.Type
+	lastJSON  jsonFunc
+	unmatched bool // the last document has members, but none for a field
 }
 
 const (

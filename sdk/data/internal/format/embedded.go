@@ -87,21 +87,8 @@ func appendUncovered(chosen []Field, record reflect.Type, written []Field) []Fie
 	return chosen
 }
 
-// UnusedColumn describes an embedded struct that a file has whole, but that is not read so.
-func UnusedColumn(record reflect.Type, whole Field) Omitted {
-	return Omitted{
-		Name: whole.Name, Path: PathOf(record, whole.Index), Index: whole.Index,
-		Reason: "its fields are expected in columns of their own: " +
-			"name the embedded struct",
-	}
-}
-
-// WritesOtherColumns reports whether an export of a record has columns that are not among its
-// Fields.
-func WritesOtherColumns(record reflect.Type) bool {
-	if record = indirect(record); record.Kind() != reflect.Struct {
-		return false
-	}
-	fields := Fields(record)
-	return slices.ContainsFunc(Written(record), func(f Field) bool { return !Covers(fields, f.Index) })
+// UnusedColumn returns the error for an embedded struct that a file has whole, but that is not read so.
+func UnusedColumn(record reflect.Type, whole Field) error {
+	const reason = "its fields are expected in columns of their own: name the embedded struct"
+	return Omitted{Path: PathOf(record, whole.Index), Reason: reason}.NotRead()
 }

@@ -3,6 +3,7 @@
 package format
 
 import (
+	"encoding/base64"
 	"io"
 	"reflect"
 	"sync"
@@ -36,12 +37,6 @@ type Numbered interface {
 	Row() int64
 }
 
-// Retractable is implemented by a data.Rows that notes what its records lack.
-type Retractable interface {
-	// Retract takes back the notes of the current record, which was read without an error.
-	Retract()
-}
-
 // Partitioned is implemented by a data.Rows that fills fields from Hive-style directories.
 type Partitioned interface {
 	// SetPartition is called once, before the first row.
@@ -69,4 +64,33 @@ func OutputOf(extension string) Output {
 	registered, _ := outputs.Load(extension)
 	output, _ := registered.(Output)
 	return output
+}
+
+// Cells is a row for a CSV file or a line.
+type Cells struct {
+	Texts []string
+	// Empty has the indexes of the empty texts that must not be read as null.
+	Empty []int
+	// Base64 is set if bytes must be encoded, because the layout's reader expects that.
+	Base64 bool
+}
+
+// Reset starts the next row.
+func (c *Cells) Reset() { c.Texts, c.Empty = c.Texts[:0], c.Empty[:0] }
+
+// Add appends a cell. isPresent is set for the value of a column that can be null.
+func (c *Cells) Add(text string, isPresent bool) {
+	if isPresent && text == "" {
+		c.Empty = append(c.Empty, len(c.Texts))
+	}
+	c.Texts = append(c.Texts, text)
+}
+
+// AddBytes appends a cell of bytes.
+func (c *Cells) AddBytes(b []byte) {
+	if c.Base64 {
+		c.Add(base64.StdEncoding.EncodeToString(b), false)
+	} else {
+		c.Add(string(b), false)
+	}
 }

@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 	"unsafe"
@@ -18,7 +16,8 @@ import (
 // differs only where that would change a value silently or reject what common tools write:
 //
 //   - An integer beyond 2^53 in an interface is a json.Number.
-//   - A string that is not UTF-8, and an array that is longer than its Go array, are errors.
+//   - A string that is not UTF-8, an array of another length than its Go array, a missing value and
+//     an object that matches no field are errors.
 //   - A member with a field's exact name wins over one that differs in case.
 //   - Integers accept 5.0, floats accept NaN and Infinity, and times are read as in a cell.
 //
@@ -27,38 +26,18 @@ func (d *Decoder) JSON(doc []byte, v any) error {
 	to := reflect.ValueOf(v)
 	if to.Type() != d.lastType {
 		d.lastType, d.lastJSON = to.Type(), jsonOf(to.Type().Elem())
-		d.lastFields = nil
-		if t := to.Type().Elem(); t.Kind() == reflect.Struct && !unmarshals(t) {
-			d.lastFields = Fields(t)
-		}
 	}
-	d.BeginRecord()
+	d.unmatched = false
 	if err := d.document(doc, d.lastJSON, to.UnsafePointer()); err != nil {
-		d.RejectRecord()
 		return within("", err)
 	}
-	// Few records are zero, so the names are rarely read again.
-	if len(d.lastFields) > 0 && to.Elem().IsZero() && d.document(doc, (*Decoder).findField, nil) == nil {
-		d.RecordsUnmatched++
-		d.added.unmatched = true
+	if d.unmatched && !d.Stored {
+		return within("", fmt.Errorf("the document has no field of %v: correct the json tags", to.Type().Elem()))
+	}
+	if at(doc, skipSpace(doc, 0)) == 'n' && NeedsValue(to.Type().Elem()) {
+		return within("", Missing(to.Type().Elem()))
 	}
 	return nil
-}
-
-var errFieldFound = errors.New("a member has the name of a field")
-
-// findField is a jsonFunc that fails unless the value is an object without any of lastFields.
-func (d *Decoder) findField(i int, _ unsafe.Pointer) (int, error) {
-	if at(d.doc, i) != '{' {
-		return 0, errFieldFound
-	}
-	return d.members(i, func(from, to int, plain bool, i int) (int, error) {
-		name, err := d.name(from, to, plain)
-		if err != nil || slices.ContainsFunc(d.lastFields, func(f Field) bool { return strings.EqualFold(f.Name, name) }) {
-			return 0, errFieldFound
-		}
-		return d.skip(i)
-	})
 }
 
 func (d *Decoder) document(doc []byte, decode jsonFunc, to unsafe.Pointer) error {
@@ -154,7 +133,6 @@ func (c jsonCompiler) compile(t reflect.Type) jsonFunc {
 func (d *Decoder) unexpected(i int, want string) (int, error) {
 	end, err := d.skip(i)
 	if err != nil || d.doc[i] == 'n' {
-		d.SawNull = true
 		return end, err
 	}
 	return 0, fmt.Errorf("expected %s, found %.80s", want, Printable(d.doc[i:min(end, i+320)]))
@@ -181,8 +159,8 @@ func (n *number) decode(d *Decoder, i int, to unsafe.Pointer) (int, error) {
 	if err := n.set(d.doc[i:end], to); err != nil {
 		return 0, n.describe(d.doc[i:end], err)
 	}
-	if d.RawStrings && n.float && n.rounded(d.doc[i:end], to) {
-		d.Rounded = true
+	if d.Stored && n.float && n.rounded(d.doc[i:end], to) {
+		return 0, fmt.Errorf("%s would be rounded in a %v: read it with the stored type", clipped(d.doc[i:end]), n.typ)
 	}
 	return end, nil
 }

@@ -14,10 +14,10 @@ type Base struct{ Extra, S string }
 type record struct {
 	*Base
 	S    string
-	I    int16
+	I    int16 `json:",omitempty"`
 	U    *uint32
-	F    float64
-	B    bool
+	F    float64 `json:",omitempty"`
+	B    bool    `json:",omitempty"`
 	L    []record
 	M    map[int]string
 	A    any
@@ -65,7 +65,7 @@ func TestJSON_ChangesNoValueSilently(t *testing.T) {
 		`{"A":NaN,"I":5.0}`:      "NaN 5 <nil>",
 		`{"I":1,"i":2}`:          "<nil> 1 <nil>",
 		`{"I":32768}`:            `<nil> 0 column I: "32768" is out of range for int16`,
-		"{\"S\":\"\xfc\"}":       `<nil> 0 column S: "\xfc" is not valid UTF-8: set ReadOptions.Encoding`,
+		"{\"S\":\"\xfc\"}":       `<nil> 0 column S: "\xfc" is not valid UTF-8: set ReadOptions.Encoding, such as to windows-1252`,
 	} {
 		var r record
 		err := new(Decoder).JSON([]byte(doc), &r)

@@ -37,7 +37,7 @@ func skipSpace(doc []byte, i int) int {
 
 func syntaxError(doc []byte, i int) error {
 	if i >= len(doc) {
-		return errors.New("invalid JSON: the line ends before the document does")
+		return errors.New("invalid JSON: the line ends before the document does, but each needs one line")
 	}
 	return fmt.Errorf("invalid JSON: unexpected %q at byte %d of the line", doc[i:i+1], i+1)
 }
@@ -92,8 +92,10 @@ func hexAt(doc []byte, i int) rune {
 // unescape returns the content of a string that scanString has found not to be plain. A short
 // result is valid until the next call.
 func (d *Decoder) unescape(text []byte) ([]byte, error) {
-	if !d.RawStrings && !utf8.Valid(text) {
-		return nil, fmt.Errorf("%s is not valid UTF-8: set ReadOptions.Encoding", clipped(text))
+	if !d.Stored {
+		if err := d.CheckText(text); err != nil {
+			return nil, err
+		}
 	}
 	i := bytes.IndexByte(text, '\\')
 	if i < 0 {

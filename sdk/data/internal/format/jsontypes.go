@@ -1,11 +1,14 @@
 package format
 
 import (
+	"bytes"
 	"encoding"
 	"fmt"
 	"reflect"
 	"strings"
 	"unsafe"
+
+	"github.com/fanfold/fanfold/sdk/internal/lossy"
 )
 
 // jsonField is a field with its decoder.
@@ -16,13 +19,17 @@ type jsonField struct {
 	// field.
 	bit    uint64
 	number int // its index in jsonStruct.all
-	// omitted is set for a field that cannot be read. Its member is noted and skipped.
-	omitted *Omitted
-	// holdsNull and needsValue are the results of the functions with those names.
-	holdsNull, needsValue bool
-	// required is set if an object without the field has a gap.
-	required bool
+	// unreadable is the error for a member of a field that cannot be read.
+	unreadable error
+	holdsNull  bool
+	// missing is the error for an object without a value, or nil if the field needs none.
+	missing error
+	// expected is set for a string that some object must have.
+	expected bool
 }
+
+// maskFields is how many fields of a struct have a jsonField.bit.
+const maskFields = 64
 
 // jsonStruct finds fields by the length of their names, which is faster than hashing each name of
 // a document and rules out most members that are not read.
@@ -30,27 +37,30 @@ type jsonStruct struct {
 	typ      reflect.Type
 	all      []*jsonField
 	byLength [32][]*jsonField
-	required uint64 // the bits of the required fields
+	required uint64 // the bits of the fields that need a value
 }
 
 func (c jsonCompiler) structOf(t reflect.Type) jsonFunc {
 	s := &jsonStruct{typ: t}
 	for i, f := range Fields(t) {
-		field := &jsonField{Field: f, decode: c.of(f.Type), bit: 1 << i}
-		field.holdsNull = HoldsNull(f.Type)
-		field.needsValue = NeedsValue(f.Type)
-		field.required = !f.Optional && !showsAbsence(f.Type)
-		if field.required {
+		field := &jsonField{Field: f, decode: c.of(f.Type), bit: 1 << i, holdsNull: HoldsNull(f.Type)}
+		if !f.Optional && lossy.HoldsData(t, t.FieldByIndex(f.Index)) {
+			field.missing = Missing(f.Type)
+			field.expected = f.Type.Kind() == reflect.String && f.record == nil
+		}
+		if field.missing != nil {
 			s.required |= field.bit
+		}
+		if f.Scale() > 0 {
+			field.decode = withoutPoint(field.decode)
 		}
 		if f.Quoted {
 			field.decode = quoted(f.Type, field.decode)
 		}
 		s.add(field)
 	}
-	skip := func(d *Decoder, i int, _ unsafe.Pointer) (int, error) { return d.skip(i) }
 	for _, f := range Unreadable(t) {
-		s.add(&jsonField{Name: f.Name, decode: skip, omitted: &f})
+		s.add(&jsonField{Name: f.Name, unreadable: f.NotRead()})
 	}
 	return s.decode
 }
@@ -67,14 +77,12 @@ func (s *jsonStruct) decode(d *Decoder, i int, record unsafe.Pointer) (int, erro
 		return d.unexpected(i, "an object")
 	}
 	var seen, filled uint64
-	use := d.useOf(s)
-	met := use.met
-	isWide := len(s.all) > maskFields
-	var base int
-	if isWide {
-		base = d.beginWide(s)
+	var wide []bool // replaces filled for the fields without a bit
+	if len(s.all) > maskFields {
+		wide = make([]bool, len(s.all))
 	}
-	nullElements := d.nullElements
+	var matched, skipped bool
+	use := d.useOf(s)
 	end, err := d.members(i, func(from, to int, plain bool, i int) (end int, err error) {
 		name := d.doc[from:to]
 		candidates := s.byLength[uint(len(name))%uint(len(s.byLength))]
@@ -86,41 +94,64 @@ func (s *jsonStruct) decode(d *Decoder, i int, record unsafe.Pointer) (int, erro
 		}
 		f, exact := match(candidates, view(name))
 		if f == nil || (!exact && seen&f.bit != 0) {
+			skipped = true
 			return d.skip(i)
 		}
 		if exact {
 			seen |= f.bit
 		}
-		hasValue := at(d.doc, i) != 'n' || f.holdsNull
-		if hasValue {
-			met[f.number] = metValue
-		} else {
-			met[f.number] = max(met[f.number], metNull)
+		matched = true
+		use.met[f.number] = true
+		if at(d.doc, i) == 'n' && !f.holdsNull { // like an absent member
+			return d.skip(i)
 		}
-		if hasValue || !f.needsValue {
-			filled |= f.bit
-			if isWide {
-				d.wideFilled[base+f.number] = true
-			}
+		if f.unreadable != nil {
+			return 0, f.unreadable
+		}
+		filled |= f.bit
+		if wide != nil {
+			wide[f.number] = true
 		}
 		if end, err = f.decode(d, i, f.In(record)); err != nil {
 			return 0, within(f.Name, err)
 		}
-		if d.nullElements != nullElements {
-			d.nullElements = nullElements
-			if !f.Optional {
-				d.addGap(use, f)
-			}
-		}
 		return end, nil
 	})
-	if missing := use.watched &^ filled; missing != 0 {
-		d.addGaps(use, missing)
+	if d.depth == 0 {
+		filled |= use.supplied
+		d.unmatched = skipped && !matched && use.supplied == 0 && len(s.all) > 0
 	}
-	if isWide {
-		d.endWide(use, base)
+	if err == nil && (s.required&^filled != 0 || wide != nil) {
+		err = s.findMissing(d, record, filled, wide)
 	}
+	use.complete = use.complete || err == nil
 	return end, err
+}
+
+// findMissing returns the error of the first field that needs a value and has got none.
+func (s *jsonStruct) findMissing(d *Decoder, record unsafe.Pointer, filled uint64, wide []bool) error {
+	for _, f := range s.all {
+		isFilled := filled&f.bit != 0 || (wide != nil && wide[f.number])
+		if f.missing == nil || isFilled || d.isSupplied(f) {
+			continue
+		}
+		// An embedded pointer stays nil if the object has none of its fields.
+		if _, err := reflect.NewAt(s.typ, record).Elem().FieldByIndexErr(f.Index); err == nil {
+			return within(f.Name, f.missing)
+		}
+	}
+	return nil
+}
+
+// withoutPoint guards an integer with a decimal tag, which would take 12.0 for 12 cents.
+func withoutPoint(decode jsonFunc) jsonFunc {
+	return func(d *Decoder, i int, to unsafe.Pointer) (int, error) {
+		if end, err := d.skip(i); err == nil && !d.Stored && bytes.IndexByte(d.doc[i:end], '.') >= 0 {
+			return 0, fmt.Errorf("%s has a point, but a decimal tag does not scale JSON: use a json.Number",
+				clipped(d.doc[i:end]))
+		}
+		return decode(d, i, to)
+	}
 }
 
 func match(candidates []*jsonField, name string) (f *jsonField, exact bool) {
@@ -146,7 +177,7 @@ func quoted(t reflect.Type, decode jsonFunc) jsonFunc {
 		return decode
 	}
 	return func(d *Decoder, i int, to unsafe.Pointer) (int, error) {
-		if at(d.doc, i) != '"' || d.RawStrings {
+		if at(d.doc, i) != '"' || d.Stored {
 			return decode(d, i, to)
 		}
 		text, end, err := d.str(i)
@@ -179,7 +210,7 @@ func (c jsonCompiler) pointerOf(t reflect.Type) jsonFunc {
 // listOf returns the decoder for a slice or array type.
 func (c jsonCompiler) listOf(t reflect.Type) jsonFunc {
 	decode, slice := c.of(t.Elem()), t.Kind() == reflect.Slice
-	needsValue := NeedsValue(t.Elem())
+	missing := Missing(t.Elem())
 	return func(d *Decoder, i int, to unsafe.Pointer) (int, error) {
 		list := reflect.NewAt(t, to).Elem()
 		if slice || at(d.doc, i) == '[' {
@@ -197,13 +228,16 @@ func (c jsonCompiler) listOf(t reflect.Type) jsonFunc {
 				return 0, fmt.Errorf("the array has more elements than %v", t)
 			}
 			n++
-			if needsValue && at(d.doc, i) == 'n' {
-				d.nullElements++
+			if missing != nil && at(d.doc, i) == 'n' {
+				return 0, missing
 			}
 			return decode(d, i, list.Index(n-1).Addr().UnsafePointer())
 		})
 		if slice && n == 0 {
 			list.Set(reflect.MakeSlice(t, 0, 0))
+		}
+		if err == nil && !slice && n < t.Len() {
+			return 0, fmt.Errorf("the array has fewer elements than %v: use a slice", t)
 		}
 		return end, err
 	}
@@ -211,7 +245,7 @@ func (c jsonCompiler) listOf(t reflect.Type) jsonFunc {
 
 func (c jsonCompiler) mapOf(t reflect.Type) jsonFunc {
 	decode, setKey := c.of(t.Elem()), mapKeyOf(t.Key())
-	needsValue := NeedsValue(t.Elem())
+	missing := Missing(t.Elem())
 	return func(d *Decoder, i int, to unsafe.Pointer) (int, error) {
 		m := reflect.NewAt(t, to).Elem()
 		if at(d.doc, i) != '{' {
@@ -229,14 +263,14 @@ func (c jsonCompiler) mapOf(t reflect.Type) jsonFunc {
 			if err == nil {
 				err = setKey(name, key)
 			}
+			if err == nil && at(d.doc, i) == 'n' {
+				err = missing
+			}
 			if err == nil {
 				end, err = decode(d, i, value.UnsafePointer())
 			}
 			if err != nil {
 				return 0, within(displayName(name), err)
-			}
-			if needsValue && at(d.doc, i) == 'n' {
-				d.nullElements++
 			}
 			m.SetMapIndex(key.Elem(), value.Elem())
 			return end, nil

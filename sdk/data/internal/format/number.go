@@ -5,9 +5,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math/big"
 	"reflect"
+	"regexp"
 	"strconv"
-	"strings"
 	"unsafe"
 )
 
@@ -54,7 +55,7 @@ func (n *number) set(text []byte, to unsafe.Pointer) error {
 	u, ok := digits(text)
 	if !ok {
 		var err error
-		if u, err = wholeNumber(view(text)); err != nil {
+		if u, err = wholeNumber(text); err != nil {
 			return err
 		}
 	}
@@ -113,37 +114,28 @@ func digits(text []byte) (u uint64, ok bool) {
 	return u, len(text) > 0 && len(text) <= 19
 }
 
+// decimalNumber excludes what else big.Rat accepts: fractions, other bases and huge exponents.
+var decimalNumber = regexp.MustCompile(`^[\d.]{1,400}([eE][-+]?\d{1,4})?$`)
+
 // wholeNumber parses an unsigned decimal such as 5.0 or 1e3 exactly. Going through float64 would
 // change integers above 2^53.
-func wholeNumber(text string) (uint64, error) {
-	exponent := 0
-	if i := strings.IndexAny(text, "eE"); i >= 0 {
-		e, err := strconv.ParseInt(text[i+1:], 10, 31)
-		if err != nil {
-			return 0, errSyntax
-		}
-		text, exponent = text[:i], int(e)
+func wholeNumber(text []byte) (uint64, error) {
+	if u, ok := digits(bytes.TrimSuffix(text, []byte(".0"))); ok { // pandas writes whole columns so
+		return u, nil
 	}
-	whole, fraction, _ := strings.Cut(text, ".")
-	all := whole + fraction
-	if all == "" || strings.Trim(all, "0123456789") != "" {
+	if !decimalNumber.Match(text) {
 		return 0, errSyntax
 	}
-	significant := strings.TrimRight(all, "0")
-	exponent += len(all) - len(significant) - len(fraction)
-	switch {
-	case significant == "":
-		return 0, nil
-	case exponent < 0:
+	switch r, ok := new(big.Rat).SetString(string(text)); {
+	case !ok:
+		return 0, errSyntax
+	case !r.IsInt():
 		return 0, errFraction
-	case exponent > 19:
+	case !r.Num().IsUint64():
 		return 0, errRange
+	default:
+		return r.Num().Uint64(), nil
 	}
-	u, err := strconv.ParseUint(significant+strings.Repeat("0", exponent), 10, 64)
-	if err != nil {
-		return 0, errRange
-	}
-	return u, nil
 }
 
 // withPoint rewrites 1.234,5 as 1234.5. It fails if a point does not group thousands.
@@ -163,15 +155,15 @@ func withPoint(to, text []byte) (_ []byte, ok bool) {
 	return to, true
 }
 
+var (
+	pointGroups   = regexp.MustCompile(`^[-+]?[1-9]\d{0,2}(\.\d{3})+$`)
+	commaDecimal  = regexp.MustCompile(`^[-+]?[\d.]*,\d+$`)
+	groupedNumber = regexp.MustCompile(`^[-+]?[1-9]\d{0,2}([,'’\p{Zs}]\d{2,3})*[,'’\p{Zs}]\d{3}([.,]\d+)?$`)
+)
+
 // groupsThousands reports whether text is like 1.234 or -12.345.678.
 func groupsThousands(text []byte) bool {
-	groups := bytes.Split(bytes.TrimLeft(text, "+-"), []byte{'.'})
-	for i, group := range groups {
-		if _, ok := digits(group); !ok || len(group) > 3 || (i > 0 && len(group) < 3) || (i == 0 && group[0] == '0') {
-			return false
-		}
-	}
-	return len(groups) > 1
+	return len(text) > 4 && text[len(text)-4] == '.' && pointGroups.Match(text)
 }
 
 // StoreInteger writes the low bytes of u to an integer of the given size.

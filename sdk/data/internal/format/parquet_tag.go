@@ -44,3 +44,24 @@ func ParseParquetTag(tag reflect.StructTag) (name string, t ParquetTag) {
 	}
 	return options[0], t
 }
+
+// Scale returns the scale in the decimal tag of an integer field, or else 0.
+func (f Field) Scale() int {
+	_, tag := ParseParquetTag(f.Tag)
+	t := indirect(f.Type)
+	if n := numberOf(t); n == nil || n.float || !tag.Scaled() || HasMarshaler(t) {
+		return 0
+	}
+	return tag.Scale
+}
+
+// DecimalText puts a point into the text of an integer that counts units of 10^-scale.
+func DecimalText(integer string, scale int) string {
+	if scale == 0 {
+		return integer
+	}
+	digits := strings.TrimPrefix(integer, "-")
+	sign := integer[:len(integer)-len(digits)]
+	digits = strings.Repeat("0", max(0, scale+1-len(digits))) + digits
+	return sign + digits[:len(digits)-scale] + "." + digits[len(digits)-scale:]
+}

@@ -103,25 +103,23 @@ func (p Partition) Find(name string) *Directory {
 	return &p[i]
 }
 
-// Value returns the value of the directory with the given name, ignoring case, as type t.
-func (p Partition) Value(name string, t reflect.Type) (v reflect.Value, found bool, err error) {
+// Value returns the value of the directory with the given name, ignoring case, for a field.
+func (p Partition) Value(name string, f Field) (v reflect.Value, found bool, err error) {
 	dir := p.Find(name)
 	if dir == nil {
 		return reflect.Value{}, false, nil
 	}
-	to := reflect.New(t)
-	if err := dir.Store(new(Decoder), CellOf(t), to.UnsafePointer()); err != nil {
+	to := reflect.New(f.Type)
+	if err := dir.Store(new(Decoder), FieldCell(f), to.UnsafePointer()); err != nil {
 		return reflect.Value{}, true, err
 	}
 	return to.Elem(), true, nil
 }
 
-// Store converts the directory's value like a quoted cell.
+// Store converts the directory's value like a quoted cell, and null like an empty one.
 func (dir *Directory) Store(d *Decoder, cell Cell, to unsafe.Pointer) error {
-	if dir.Null {
-		return nil
-	}
-	if err := cell(d, unsafe.Slice(unsafe.StringData(dir.Value), len(dir.Value)), true, to); err != nil {
+	text := unsafe.Slice(unsafe.StringData(dir.Value), len(dir.Value))
+	if err := cell(d, text, !dir.Null, to); err != nil {
 		return fmt.Errorf("directory of column %s: %w", displayName(dir.Name), err)
 	}
 	return nil

@@ -2,27 +2,27 @@ package rowcodec
 
 import (
 	"cmp"
+	"errors"
 	"net/url"
 	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/internal/lossy"
 )
 
 // Changes describes what the conversion of a stored type to a Go type does not keep. A stored field
-// that the Go type lacks is not among it: like an unread column, it was not asked for.
+// that the Go type lacks is not among it: like an unread column, it was not asked for. The
+// decoder itself rejects a null, a rounded number and a short list.
 type Changes struct {
-	Always    []Change
-	IfRounded []Change // apply to values with a number that had to be rounded
-	IfNull    []Change // apply to values with a null that had to become zero
-	IfRetyped []Change // apply to values for which Convert reports that
+	Always    []error
+	IfRetyped []error // apply to values for which Convert reports that
 
 	seen map[conversion]bool
 }
 
-// Change says what happens to a field. Together the two form a sentence.
-type Change struct{ Field, Text string }
+func (c *Changes) add(field, text string) { c.Always = append(c.Always, errors.New(field+" "+text)) }
 
 type conversion struct {
 	from *Type
@@ -45,23 +45,15 @@ func (c *Changes) compare(from *Type, to reflect.Type, name string) {
 	isBytes := to.Kind() == reflect.Slice && to.Elem().Kind() == reflect.Uint8
 	switch k := to.Kind(); {
 	case from.kind == kindPointer:
-		if k != reflect.Pointer && k != reflect.Interface && k != reflect.Slice && k != reflect.Map {
-			c.IfNull = append(c.IfNull, Change{name, "is zero where the stored value is nil: read it into a pointer"})
-		}
 		c.compare(from.elem, to, name)
 	case k == reflect.Pointer:
 		c.compare(from, to.Elem(), name)
 	case marshals(to):
 	case from.kind == kindAny && (k == reflect.Interface || k == reflect.Map || k == reflect.Slice):
-		text := "becomes decoded JSON, as when an int becomes a float64" + keepType
-		c.IfRetyped = append(c.IfRetyped, Change{name, text})
-	case k == reflect.Float32 && from.kind != kindFloat32,
-		k == reflect.Float64 && from.kind != kindFloat32 && from.kind != kindFloat64:
-		text := "is rounded from " + from.String() + " to " + k.String() + keepType
-		c.IfRounded = append(c.IfRounded, Change{name, text})
+		c.IfRetyped = append(c.IfRetyped, errors.New(name+" would become decoded JSON, as an int a float64"+keepType))
 	case from.kind == kindString && isBytes, (from.kind == kindBytes || from.kind == kindBinary) && !isBytes:
-		text := "is converted from " + from.String() + " to " + to.String() + " as base64" + keepType
-		c.Always = append(c.Always, Change{name, text})
+		text := "would be converted from " + from.String() + " to " + to.String() + " as base64" + keepType
+		c.add(name, text)
 	case from.kind == kindStruct && k == reflect.Struct:
 		c.compareStructs(from, to)
 	case from.kind == kindStruct && k == reflect.Map:
@@ -71,16 +63,13 @@ func (c *Changes) compare(from *Type, to reflect.Type, name string) {
 	case from.elem != nil && k == reflect.Interface:
 		c.compare(from.elem, to, name)
 	case from.elem != nil && (k == reflect.Slice || k == reflect.Array || k == reflect.Map):
-		if k == reflect.Array && from.length < to.Len() {
-			c.Always = append(c.Always, Change{name, "is padded with zeros where the stored list is shorter" + keepType})
-		}
 		c.compare(from.elem, to.Elem(), name)
 	}
 }
 
 const (
 	keepType  = ": read it with the stored type"
-	ambiguous = "gets only one of several stored fields with its name" + keepType
+	ambiguous = "would get only one of several stored fields with its name" + keepType
 )
 
 func (c *Changes) compareStructs(from *Type, to reflect.Type) {
@@ -93,16 +82,15 @@ func (c *Changes) compareStructs(from *Type, to reflect.Type) {
 		case len(found) == 1:
 			c.compare(found[0].Type, f.Type, name)
 		case len(found) > 1:
-			c.Always = append(c.Always, Change{name, ambiguous})
-		case !f.Optional && f.Type.PkgPath() != "sync":
-			const remedy = ": correct the name with a json tag, or add omitempty"
-			c.Always = append(c.Always, Change{name, "is zero, because the stored type exports no such field" + remedy})
+			c.add(name, ambiguous)
+		case !f.Optional && !format.HoldsNull(f.Type) && lossy.HoldsData(to, to.FieldByIndex(f.Index)):
+			c.add(name, "is not among the stored fields: correct the name with a json tag, or use a pointer")
 		}
 	}
 	for _, f := range format.OmittedFrom(to, fields) {
 		if len(stored.find(f.Name))+len(stored.find("!"+f.Name)) > 0 {
-			text := "is lost in the conversion from another type, because " + f.Reason
-			c.Always = append(c.Always, Change{f.Path, text})
+			text := "would be lost in the conversion from another type, because " + f.Reason
+			c.add(f.Path, text)
 		}
 	}
 }
@@ -114,9 +102,9 @@ func (c *Changes) compareEntries(from *Type, entry reflect.Type) {
 		name := "the entry " + strings.TrimPrefix(f.name, "!")
 		switch {
 		case strings.HasPrefix(f.name, "!"):
-			c.Always = append(c.Always, Change{name, "is missing, because its field is unexported" + keepType})
+			c.add(name, "would be missing, because its field is unexported"+keepType)
 		case len(stored.find(f.name)) > 1:
-			c.Always = append(c.Always, Change{name, ambiguous})
+			c.add(name, ambiguous)
 		default:
 			c.compare(f.Type, entry, name)
 		}

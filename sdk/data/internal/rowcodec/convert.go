@@ -79,7 +79,7 @@ func (p *parser) parse(outer []*Type) *Type {
 	return n
 }
 
-// Convert appends a stored value in the JSON dialect that a format.Decoder with RawStrings reads,
+// Convert appends a stored value in the JSON dialect that a format.Decoder reads if Stored is set,
 // which allows NaN and strings that are not UTF-8. retyped reports that an interface has held a
 // type that JSON lacks.
 func (n *Type) Convert(to, from []byte) (_ []byte, retyped bool, _ error) {

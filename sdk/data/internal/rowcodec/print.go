@@ -44,39 +44,40 @@ func (n *Type) columns(to []string, name string, flatten bool, depth int) []stri
 	return to
 }
 
-// AppendCells appends the text of each column: strings and bytes verbatim, nil as nothing, and
-// lists and other composite values as JSON.
-func (p Printer) AppendCells(to []string, from []byte) ([]string, error) {
+// AddCells adds the text of each column: strings verbatim, nil as nothing, and lists and other
+// composite values as JSON.
+func (p Printer) AddCells(to *format.Cells, from []byte) error {
 	s := source{rest: from, key: p.Key, printing: true}
-	to = p.Type.cells(to, &s, true, 0)
-	return to, s.end()
+	p.Type.cells(to, &s, true, 0)
+	return s.end()
 }
 
-func (n *Type) cells(to []string, s *source, flatten bool, depth int) []string {
+func (n *Type) cells(to *format.Cells, s *source, flatten bool, depth int) {
 	switch {
 	case n.kind == kindDescending && depth <= maxDepth:
 		s.invert()
 		defer s.invert()
-		return n.elem.cells(to, s, flatten, depth+1)
+		n.elem.cells(to, s, flatten, depth+1)
 	case n.kind == kindBytes:
-		return append(to, string(s.take(uint64(max(s.count(), 0)))))
+		to.AddBytes(s.take(uint64(max(s.count(), 0))))
 	case n.kind == kindFloat32 || n.kind == kindFloat64:
-		return append(to, strconv.FormatFloat(n.float(s), 'f', -1, n.bits()))
+		to.Add(strconv.FormatFloat(n.float(s), 'f', -1, n.bits()), false)
 	case !flatten || n.kind != kindStruct || depth > maxDepth:
-		text, err := Cell(n.json(nil, s))
+		doc := n.json(nil, s)
+		text, err := Cell(doc)
 		s.fail(err)
-		return append(to, text)
+		to.Add(text, n.kind == kindPointer && n.elem.kind == kindString && string(doc) != "null")
 	case len(n.fields) == 0 && !s.key:
 		s.take(1)
-	}
-	for _, f := range n.fields {
-		if f.name[0] == '!' {
-			f.json(nil, s)
-		} else {
-			to = f.cells(to, s, f.name[0] == '@', depth+1)
+	default:
+		for _, f := range n.fields {
+			if f.name[0] == '!' {
+				f.json(nil, s)
+			} else {
+				f.cells(to, s, f.name[0] == '@', depth+1)
+			}
 		}
 	}
-	return to
 }
 
 // Cell returns a JSON document as a cell: a string without its quotes, and null as nothing.
@@ -84,7 +85,7 @@ func Cell(doc []byte) (text string, err error) {
 	if len(doc) == 0 || (doc[0] != '"' && doc[0] != 'n') {
 		return string(doc), nil
 	}
-	err = (&format.Decoder{RawStrings: true}).JSON(doc, &text)
+	err = (&format.Decoder{Stored: true}).JSON(doc, &text)
 	return text, err
 }
 

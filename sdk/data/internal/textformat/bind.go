@@ -1,6 +1,7 @@
 package textformat
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -16,20 +17,16 @@ type binding struct {
 	names       []string
 	columns     []column       // those that are read
 	fields      []format.Field // of a struct, as chosen for this file
-	strict      bool           // repeated names are an error
 	asMap       bool
 	unnamed     []int    // columns that a map cannot hold, so they must be empty
 	duplicates  []string // names that are read and appear more than once
 	directories *directories
-	rows        int64     // that were read into a struct
-	nulls       []*column // of the current row
 }
 
 type column struct {
 	index int
 	field format.Field // of a struct
 	cell  format.Cell
-	empty int64 // null cells in binding.rows
 }
 
 // Read decodes the row into the zeroed record that v points to.
@@ -47,8 +44,6 @@ func (c *CSV) Read(v any) (err error) {
 		err = c.readMap(record)
 	} else {
 		row, bounds := c.row.text, c.row.bounds
-		c.Decoder.BeginRecord()
-		b.nulls = b.nulls[:0]
 		for i := range b.columns {
 			column := &b.columns[i]
 			text, quoted := row[bounds[column.index]+1:bounds[column.index+1]], false
@@ -56,18 +51,9 @@ func (c *CSV) Read(v any) (err error) {
 				text, quoted = c.row.cell(column.index)
 			}
 			if err := column.cell(&c.Decoder, text, quoted, column.field.In(record)); err != nil {
-				c.Decoder.RejectRecord()
-				return &format.BadRecord{Column: columnName(b.names, column.index), Err: err}
-			}
-			if c.Decoder.NullCell {
-				c.Decoder.NullCell = false
-				b.nulls = append(b.nulls, column)
+				return b.cellError(column.index, err)
 			}
 		}
-		for _, column := range b.nulls {
-			column.empty++
-		}
-		b.rows++
 	}
 	if err != nil || len(b.directories.all) == 0 {
 		return err
@@ -75,32 +61,11 @@ func (c *CSV) Read(v any) (err error) {
 	return b.directories.fill(record)
 }
 
-// Retract implements format.Retractable.
-func (c *CSV) Retract() {
-	b := c.binding
-	if b.asMap { // strings need no value
-		return
+func (b *binding) cellError(index int, err error) error {
+	if err == format.ErrMixedScale {
+		return fmt.Errorf("column %s: %w", columnName(b.names, index), err)
 	}
-	c.Decoder.Retract()
-	for _, column := range b.nulls {
-		column.empty--
-	}
-	b.rows--
-}
-
-// EmptyCells counts the rows so far, and the null cells of each field that needs a value.
-func (c *CSV) EmptyCells() (empty map[string]int64, rows int64) {
-	if c.binding == nil {
-		return nil, 0
-	}
-	empty = map[string]int64{}
-	for _, column := range c.binding.columns {
-		f := column.field // zero for a column that is only watched
-		if column.empty > 0 && f.Type != nil && !f.Optional && format.NeedsValue(f.Type) {
-			empty[f.Name] = column.empty
-		}
-	}
-	return empty, c.binding.rows
+	return &format.BadRecord{Column: columnName(b.names, index), Err: err}
 }
 
 func (c *CSV) readMap(record unsafe.Pointer) error {
@@ -131,13 +96,18 @@ func (c *CSV) readMap(record unsafe.Pointer) error {
 type HeaderError struct{ error }
 
 func (c *CSV) bind(record reflect.Type) (_ *binding, err error) {
-	b := &binding{names: c.names, strict: c.Decoder.StrictHeader}
+	b := &binding{names: c.names}
 	switch {
 	case record.Kind() == reflect.Struct:
 		err = b.bindStruct(c.source.Name(), record)
-		c.Decoder.Unread = slices.DeleteFunc(format.UnreadableBeside(record, b.fields), func(f format.Omitted) bool {
-			return len(b.find(f.Name)) == 0
-		})
+		for _, f := range format.UnreadableBeside(record, b.fields) {
+			if err == nil && len(b.find(f.Name)) > 0 {
+				err = f.NotRead()
+			}
+		}
+		if err != nil { // the encoding may be why no name matches
+			err = cmp.Or(c.Decoder.CheckText(c.header), err)
+		}
 	case !record.ConvertibleTo(textMap):
 		err = fmt.Errorf("a CSV row is read into a struct or a map[string]string, not into %v", record)
 	case len(c.names) == 0:
@@ -146,25 +116,14 @@ func (c *CSV) bind(record reflect.Type) (_ *binding, err error) {
 		err = errors.New("the first line has no delimiter, but the following lines do: set ReadOptions.SkipLines if it is a title, or else Delimiter")
 	default:
 		b.bindMap(c.source.Name(), record)
+		err = c.Decoder.CheckText([]byte(strings.Join(c.names, ",")))
+	}
+	if err == nil && len(b.duplicates) > 0 {
+		err = fmt.Errorf("the header has column %.200s more than once: "+
+			"give the columns distinct names with ReadOptions.Columns", b.duplicates[0])
 	}
 	if err != nil {
 		return nil, HeaderError{err}
-	}
-	if len(b.duplicates) > 0 {
-		slices.Sort(b.duplicates)
-		names := fmt.Sprintf("%.200s", strings.Join(slices.Compact(b.duplicates), ", "))
-		problem := "the header has column " + names + " more than once"
-		const advice = "give the columns distinct names with ReadOptions.Columns"
-		duplicate := format.Omitted{Path: "a column " + names, Reason: "another has the same name: " + advice}
-		c.Decoder.Unread = append(c.Decoder.Unread, duplicate)
-		switch {
-		case c.Decoder.StrictHeader:
-			return nil, HeaderError{errors.New(problem + ": " + advice)}
-		case c.first && b.asMap:
-			c.Decoder.HeaderWarning = problem + ", and the last is read: " + advice
-		case c.first:
-			c.Decoder.HeaderWarning = problem + ", and the first is read: " + advice
-		}
 	}
 	return b, nil
 }
@@ -183,7 +142,7 @@ func (b *binding) bindMap(path string, record reflect.Type) {
 		case name == "":
 			b.unnamed = append(b.unnamed, i)
 		default:
-			b.columns, b.duplicates = append(b.columns, column{index: i, cell: cell}), append(b.duplicates, name)
+			b.duplicates = append(b.duplicates, name)
 		}
 	}
 	b.directories = directoriesOf(path, record, func(name string) bool { return count[name] > 0 })
@@ -214,9 +173,8 @@ func (b *binding) bindStruct(path string, record reflect.Type) error {
 		case format.Covers(repeated, f.Index):
 		case len(found) > 1:
 			b.duplicates = append(b.duplicates, f.Name)
-			fallthrough
 		case len(found) == 1:
-			b.columns = append(b.columns, column{index: found[0], field: f, cell: cellOf(record, f)})
+			b.columns = append(b.columns, column{index: found[0], field: f, cell: format.FieldCell(f)})
 		case b.directories.has(f.Name):
 		case f.Optional:
 			optional = append(optional, f.Name)

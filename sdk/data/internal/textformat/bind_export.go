@@ -35,49 +35,15 @@ func (b *binding) watchPositions(record reflect.Type) {
 	}
 }
 
-// watch gives a notice if a column that is not read as an embedded struct turns out to hold one.
+// watch fails if a column that is not read as an embedded struct turns out to hold one.
 func (b *binding) watch(index int, record reflect.Type, whole format.Field) {
-	report := reportOnce(format.UnusedColumn(record, whole))
-	cell := func(d *format.Decoder, text []byte, _ bool, _ unsafe.Pointer) error {
-		if isObject(text) {
-			report(d)
+	cell := func(_ *format.Decoder, text []byte, _ bool, _ unsafe.Pointer) error {
+		if bytes.HasPrefix(text, []byte(`{"`)) || string(text) == "{}" {
+			return format.UnusedColumn(record, whole)
 		}
 		return nil
 	}
 	b.columns = append(b.columns, column{index: index, cell: cell})
-}
-
-// cellOf returns the conversion of a field's cells. A file need not have an optional embedded
-// struct, so other text under its name is no error.
-func cellOf(record reflect.Type, f format.Field) format.Cell {
-	cell := format.CellOf(f.Type)
-	if !f.Optional || !format.IsEmbedded(record, f) {
-		return cell
-	}
-	unread := format.UnusedColumn(record, f)
-	unread.Reason = "a cell in its column is not a JSON object: rename the column with ReadOptions.Columns"
-	report := reportOnce(unread)
-	return func(d *format.Decoder, text []byte, quoted bool, to unsafe.Pointer) error {
-		err := cell(d, text, quoted, to)
-		if err == nil || isObject(text) {
-			return err
-		}
-		reflect.NewAt(f.Type, to).Elem().SetZero()
-		report(d)
-		return nil
-	}
-}
-
-func isObject(text []byte) bool { return bytes.HasPrefix(text, []byte(`{"`)) || string(text) == "{}" }
-
-func reportOnce(unread format.Omitted) func(*format.Decoder) {
-	reported := false
-	return func(d *format.Decoder) {
-		if !reported {
-			reported = true
-			d.Unread = append(d.Unread, unread)
-		}
-	}
 }
 
 // bindRepeated binds the columns with one name by their positions, if the header ends with the
@@ -87,12 +53,12 @@ func (b *binding) bindRepeated(record reflect.Type) (bound []format.Field) {
 	written := format.Written(record)
 	first := len(b.names) - len(written)
 	isNamed := func(name string, f format.Field) bool { return name == f.Name }
-	if b.strict || first < 0 || !slices.EqualFunc(b.names[first:], written, isNamed) {
+	if first < 0 || !slices.EqualFunc(b.names[first:], written, isNamed) {
 		return nil
 	}
 	for i, f := range written {
 		if found := b.find(f.Name); len(found) > 1 && found[0] >= first && !format.IsEmbedded(record, f) {
-			b.columns = append(b.columns, column{index: first + i, field: f, cell: format.CellOf(f.Type)})
+			b.columns = append(b.columns, column{index: first + i, field: f, cell: format.FieldCell(f)})
 			bound = append(bound, f)
 		}
 	}

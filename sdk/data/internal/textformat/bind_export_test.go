@@ -2,7 +2,7 @@ package textformat
 
 import (
 	"reflect"
-	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -22,8 +22,8 @@ type (
 	Account struct{ *Contact }
 )
 
-// wantRow checks the first row of a file, and the fields that notices name.
-func wantRow[T any](t *testing.T, content string, want T, noticed ...string) {
+// wantRow checks the first row of a file, or the text of its error.
+func wantRow[T any](t *testing.T, content string, want T, failure ...string) {
 	t.Helper()
 	var got T
 	c := &CSV{Record: reflect.TypeFor[T]()}
@@ -33,18 +33,13 @@ func wantRow[T any](t *testing.T, content string, want T, noticed ...string) {
 	if more, err := c.Next(); !more {
 		t.Fatalf("%q has no row: %v", content, err)
 	}
-	if err := c.Read(&got); err != nil || !cmp.Equal(want, got) {
+	err := c.Read(&got)
+	if len(failure) > 0 {
+		if err == nil || !strings.Contains(err.Error(), failure[0]) {
+			t.Errorf("%q: got %v, want %q", content, err, failure[0])
+		}
+	} else if err != nil || !cmp.Equal(want, got) {
 		t.Errorf("%q: %v\n%s", content, err, cmp.Diff(want, got))
-	}
-	var named []string
-	for _, f := range c.Decoder.Unread {
-		named = append(named, f.Path)
-	}
-	for _, use := range c.Decoder.FieldUse() {
-		named = append(named, use.Unfilled...)
-	}
-	if !slices.Equal(named, noticed) {
-		t.Errorf("%q: notices name %q, want %q", content, named, noticed)
 	}
 }
 
@@ -62,7 +57,7 @@ func TestCSV_ReadsTheColumnOfAnEmbeddedPointer(t *testing.T) {
 	}
 	const start = "ID,Amount,Customer\n1,2,"
 	wantRow(t, start+`"{""ID"":3,""Name"":""b""}"`, order{Sale{1, 2}, &Customer{3, "b"}})
-	wantRow(t, start+`"{""ID"":3}"`, order{Sale{1, 2}, &Customer{ID: 3}}, "Name")
+	wantRow(t, start+`"{""Name"":""b""}"`, order{}, "ID: the value is missing")
 }
 
 func TestCSV_KeepsToTheSeparateColumnsOfAnEmbeddedPointer(t *testing.T) {
@@ -71,9 +66,9 @@ func TestCSV_KeepsToTheSeparateColumnsOfAnEmbeddedPointer(t *testing.T) {
 		*Contact
 	}
 	wantRow(t, "ID,Email,Contact\n1,a,Bob", lead{1, &Contact{"a"}})
-	wantRow(t, "ID,Email,Contact\n1,a,{}", lead{1, &Contact{"a"}}, "lead.Contact")
+	wantRow(t, "ID,Email,Contact\n1,a,{}", lead{}, "lead.Contact cannot be read")
 	wantRow(t, "ID,contact\n1,{}", lead{ID: 1})
-	wantRow(t, "ID,Contact\n1,Bob", lead{ID: 1}, "lead.Contact")
+	wantRow(t, "ID,Contact\n1,Bob", lead{}, "column Contact")
 	type named struct {
 		Who string `json:"contact"`
 		*Contact
@@ -87,5 +82,5 @@ func TestCSV_ReadsHiddenFieldsOnlyFromTheColumnsOfAnExport(t *testing.T) {
 		Amount int
 	}
 	wantRow(t, "key,ID,Amount,Amount\nk,1,2,42", refund{Sale{1, 2}, 42})
-	wantRow(t, "Amount,Amount,ID\n42,2,1", refund{Sale{ID: 1}, 42}, "a column Amount")
+	wantRow(t, "Amount,Amount,ID\n42,2,1", refund{}, "column Amount more than once")
 }

@@ -6,10 +6,9 @@
 //   - Lines end with LF or CRLF. A lone CR also ends a line if the first 64 KiB contain no LF, or
 //     if it ends a CSV file's first row.
 //   - The header is the first of the first 20 lines that has the struct's columns. The lines above
-//     it are a title.
-//   - Of duplicate columns, a struct reads the first and a map the last. The job's log has one
-//     warning for each such file. If the header is that of an export of the same struct, each field
-//     that shares its name with another gets its own column.
+//     it are a title, and must have fewer filled cells than the header.
+//   - A column that is read must not appear twice. But if the header is that of an export of the
+//     same struct, each field that shares its name with another gets its own column.
 //   - An export writes an embedded pointer as one column, named after its type. A column with
 //     exactly that name is read into it, unless the file has the pointer's fields as separate
 //     columns. An empty cell is nil.
@@ -19,8 +18,7 @@
 //     bad record in CSV, and text in TSV. If TSV lines make sense both as one quoted row and as
 //     several rows, the error asks for StrictQuotes or NoQuotes.
 //
-// Blank rows, title lines, system files, text such as n/a that became a zero, and JSON documents
-// that match no field are counted as notices.
+// Blank rows, title lines and system files are counted as notices.
 package textformat
 
 import (

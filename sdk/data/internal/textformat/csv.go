@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -17,13 +18,14 @@ type CSV struct {
 	Position
 	// Record is the type that the rows are read into. If it is set before Open and is a struct,
 	// its fields identify the header below a title.
-	Record  reflect.Type
-	row     row
-	names   []string // nil if the record type names the columns
-	header  []byte   // as it is in the file
-	titled  bool     // the first row is probably a title
-	binding *binding // nil before the first Read
-	first   bool     // no record precedes the range
+	Record     reflect.Type
+	row        row
+	names      []string // nil if the record type names the columns
+	header     []byte   // as it is in the file
+	titled     bool     // the first row is probably a title
+	binding    *binding // nil before the first Read
+	single     bool     // the file has one column, so an empty line is a null
+	keepsBlank bool     // a row of empty cells is a record
 }
 
 // Open reads the header and prepares to read a range of the file. The caller must call Close even
@@ -42,11 +44,23 @@ func (c *CSV) Open(f File, o format.Options, r Range) error {
 	if err := c.readHeader(); err != nil {
 		return err
 	}
-	c.first = r.From <= c.base+int64(c.pos)
+	c.keepsBlank = o.KeepBlankRows || (!o.SkipBlankRows && (c.single || c.holdsNulls()))
 	if r.From > 0 { // the first range counts the title
 		c.Decoder.LinesIgnored = 0
 	}
 	return c.seek(r, true)
+}
+
+// holdsNulls reports whether Record needs no value from a row. Blank rows are then data, as an
+// export of such records has them.
+func (c *CSV) holdsNulls() bool {
+	if c.Record == nil || c.Record.Kind() != reflect.Struct {
+		return c.Record != nil
+	}
+	directories := format.PartitionOf(c.source.Name())
+	return !slices.ContainsFunc(format.Fields(c.Record), func(f format.Field) bool {
+		return !f.Optional && format.NeedsValue(f.Type) && directories.Find(f.Name) == nil
+	})
 }
 
 // detect chooses the delimiter.
@@ -84,6 +98,7 @@ func (c *CSV) skipTitle(chosen bool) error {
 		return err
 	}
 	eof, candidate, first := len(head) < headSize, row{dialect: c.row.dialect}, true
+	var above [][]byte // the lines of the title
 	for lines := 0; lines <= maxTitleLines && len(head) > 0; lines++ {
 		if !first && !chosen {
 			candidate.delimiter, _ = sniff(head, candidate.quotes, eof)
@@ -96,6 +111,9 @@ func (c *CSV) skipTitle(chosen bool) error {
 				if first {
 					return nil
 				}
+				if err := c.checkTitle(above, candidate); err != nil {
+					return err
+				}
 				c.row.delimiter, c.titled, c.Decoder.LinesIgnored = candidate.delimiter, false, int64(lines)
 				return c.skip(lines)
 			}
@@ -105,7 +123,21 @@ func (c *CSV) skipTitle(chosen bool) error {
 		if end < 0 {
 			return nil
 		}
+		above = append(above, head[:end])
 		head = head[afterEnd(head, end, true):]
+	}
+	return nil
+}
+
+// checkTitle returns an error if the lines above a header may be another table, whose rows would be lost.
+func (c *CSV) checkTitle(above [][]byte, header row) error {
+	columns, title := header.filled(), row{dialect: header.dialect}
+	for i, line := range above {
+		if title.parse(line, true); title.filled() >= columns {
+			return fmt.Errorf("the header is in line %d, but line %d has as many cells, so it may be data: "+
+				"set ReadOptions.SkipLines to ignore the lines above the header",
+				c.lines+int64(len(above))+1, c.lines+int64(i)+1)
+		}
 	}
 	return nil
 }
@@ -128,6 +160,7 @@ func (c *CSV) readHeader() error {
 	o, end := &c.Decoder.Options, c.end
 	c.names, c.end = o.Columns, endless
 	defer func() { c.end = end }()
+	top, topLine := c.offset(), c.lines
 	for {
 		if more, err := c.scan(); !more {
 			return err
@@ -138,7 +171,11 @@ func (c *CSV) readHeader() error {
 	}
 	c.cr = c.data[c.pos-1] == '\r'
 	c.row.cr = c.cr
+	c.single = c.row.cells() == 1
 	switch n := c.row.cells(); {
+	case o.NoHeader && c.single && top >= c.base: // the empty lines so far are nulls
+		c.pos, c.lines = int(top-c.base), topLine
+		return nil
 	case o.NoHeader:
 		c.pos, c.lines = int(c.start-c.base), c.before
 		return nil
@@ -189,10 +226,9 @@ func (c *CSV) Next() (bool, error) {
 		if more, err := c.scan(); !more {
 			return false, err
 		}
-		switch n := c.row.cells(); {
-		case len(c.raw) == 0:
-		case n == 1 && len(c.names) > 1 && c.row.blank():
-		case ((n > 1 && !c.Decoder.KeepBlankRows) || c.Decoder.SkipBlankRows) && c.row.blank():
+		switch {
+		case !c.single && c.row.cells() == 1 && c.row.blank():
+		case !c.keepsBlank && c.row.blank():
 			c.Decoder.LinesIgnored++
 		case len(c.names) > 1 && bytes.Equal(bytes.TrimPrefix(c.raw, []byte(utf8BOM)), c.header):
 		default:

@@ -30,7 +30,7 @@ func directoriesOf(path string, record reflect.Type, inFile func(name string) bo
 	case record.Kind() == reflect.Struct:
 		for _, f := range format.Fields(record) {
 			if dir := partition.Find(f.Name); dir != nil && !inFile(f.Name) {
-				d.all = append(d.all, directory{dir, f, format.CellOf(f.Type)})
+				d.all = append(d.all, directory{dir, f, format.FieldCell(f)})
 			}
 		}
 	case record.ConvertibleTo(textMap), record.ConvertibleTo(anyMap):

@@ -7,7 +7,8 @@ import (
 	"strings"
 
 	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/htmlindex"
+	"golang.org/x/text/encoding/ianaindex"
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
@@ -15,26 +16,24 @@ import (
 
 const utf8BOM = "\ufeff"
 
-var aliases = strings.NewReplacer("-", "", "_", "", " ", "", "latin1", "iso88591", "latin-1", "iso88591", "cp125", "windows125", "ibm code page ", "cp")
-
 // encodingNamed returns the encoding with the given name, or nil for UTF-8.
 func encodingNamed(name string) (encoding.Encoding, error) {
-	key := aliases.Replace(strings.ToLower(name))
-	switch key {
-	case "", "utf8":
+	// IANA's names come first, because HTML takes iso-8859-1 for windows-1252, and lacks cp850.
+	e, _ := ianaindex.IANA.Encoding(name)
+	if e == nil || strings.EqualFold(name, "utf-16") { // Windows writes it in little-endian order
+		e, _ = htmlindex.Get(name)
+	}
+	switch {
+	case name == "", e == unicode.UTF8:
 		return nil, nil
-	case "utf16", "utf16le":
-		return unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), nil
-	case "utf16be":
-		return unicode.UTF16(unicode.BigEndian, unicode.UseBOM), nil
+	case e == nil, e == encoding.Replacement:
+		return nil, fmt.Errorf("unknown ReadOptions.Encoding %q: use a name such as utf-16le, windows-1252 or shift_jis", name)
 	}
-	for _, e := range charmap.All {
-		if aliases.Replace(strings.ToLower(fmt.Sprint(e))) == key {
-			return e, nil
-		}
-	}
-	return nil, fmt.Errorf("unknown ReadOptions.Encoding %q: "+
-		"use utf-8, utf-16le, utf-16be, or a single-byte encoding such as windows-1252 or iso-8859-1", name)
+	return e, nil
+}
+
+func hasUTF16Mark(head []byte) bool {
+	return bytes.HasPrefix(head, []byte("\xff\xfe")) || bytes.HasPrefix(head, []byte("\xfe\xff"))
 }
 
 // encodingOf returns the encoding of a file that begins with head, or nil for UTF-8. A byte order
@@ -43,8 +42,8 @@ func encodingOf(head []byte, name string) (encoding.Encoding, error) {
 	switch {
 	case bytes.HasPrefix(head, []byte(utf8BOM)):
 		return nil, nil
-	case bytes.HasPrefix(head, []byte("\xff\xfe")), bytes.HasPrefix(head, []byte("\xfe\xff")):
-		return encodingNamed("utf-16")
+	case hasUTF16Mark(head):
+		return unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM), nil
 	case name != "":
 		return encodingNamed(name)
 	case looksLikeUTF16(head):

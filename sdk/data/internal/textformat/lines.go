@@ -2,6 +2,7 @@ package textformat
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -79,6 +80,11 @@ func (l *Lines) Read(v any) error {
 	if !ok {
 		return fmt.Errorf("a line is read into a string, not into %v", reflect.TypeOf(v).Elem())
 	}
+	if l.Decoder.Encoding != "" {
+		if err := l.Decoder.CheckText(l.raw); err != nil {
+			return &format.BadRecord{Err: err}
+		}
+	}
 	*line = unsafe.String(unsafe.SliceData(l.raw), len(l.raw))
 	return nil
 }
@@ -120,6 +126,7 @@ func (j *JSONLines) Read(v any) error {
 	if j.directories == nil {
 		j.record = reflect.TypeOf(v).Elem()
 		j.directories = directoriesOf(j.source.Name(), j.record, func(string) bool { return false })
+		j.Decoder.Supplied = format.PartitionOf(j.source.Name())
 	}
 	if j.doc[0] != '{' && j.record.Kind() == reflect.Struct && string(bytes.TrimSpace(j.doc)) == "null" {
 		if _, custom := v.(interface{ UnmarshalJSON([]byte) error }); !custom {
@@ -131,8 +138,15 @@ func (j *JSONLines) Read(v any) error {
 			return err
 		}
 	}
-	return j.Decoder.JSON(j.doc, v)
+	err := j.Decoder.JSON(j.doc, v)
+	if err != nil && j.doc[0] == '[' {
+		isList := j.record.Kind() == reflect.Slice || j.record.Kind() == reflect.Array
+		if !isList || !json.Valid(j.doc) {
+			return &format.BadRecord{Err: errArray}
+		}
+	}
+	return err
 }
 
-// Retract implements format.Retractable.
-func (j *JSONLines) Retract() { j.Decoder.Retract() }
+var errArray = errors.New("this is a JSON array, but JSON Lines has one document on each line: " +
+	"convert the file with jq -c '.[]'")

@@ -87,6 +87,8 @@ func (p *Position) decode(head []byte) error {
 	}
 	encoding, err := encodingOf(head, p.Decoder.Encoding)
 	if encoding != nil {
+		_, noReplacement := encoding.NewEncoder().String("\ufffd")
+		p.Decoder.Converted = noReplacement != nil
 		p.from = encoding.NewDecoder().Reader(p.detach())
 	} else if bytes.HasPrefix(head, []byte(utf8BOM)) {
 		p.pos += len(utf8BOM)

@@ -275,6 +275,16 @@ func (r *row) blank() bool {
 	return true
 }
 
+// filled counts the cells that are not empty. Spreadsheets pad a title with empty ones.
+func (r *row) filled() (n int) {
+	for i := range r.cells() {
+		if text, _ := r.cell(i); len(bytes.TrimSpace(text)) > 0 {
+			n++
+		}
+	}
+	return n
+}
+
 // equalLines reports whether each line of the row has as many delimiters as a whole row.
 func (r *row) equalLines() bool {
 	for line := range bytes.FieldsFuncSeq(r.text, func(c rune) bool { return c == '\n' || (c == '\r' && r.cr) }) {

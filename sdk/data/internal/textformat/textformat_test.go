@@ -3,9 +3,11 @@ package textformat
 import (
 	"bytes"
 	"compress/gzip"
+	"database/sql"
 	"errors"
 	"fmt"
 	"io"
+	"math/big"
 	"math/rand/v2"
 	"path"
 	"reflect"
@@ -101,7 +103,7 @@ type pair struct {
 func TestCSV_Shapes(t *testing.T) {
 	for content, want := range map[string]string{
 		"a,b\rx,1\ry,2\r":                 "[{x 1} {y 2}]",
-		"a,b\nx,007\ny,+5.0\nz,\\N\n  \n": "[{x 7} {y 5} {z 0}]",
+		"a,b\nx,007\ny,+5.0\nz,\\N\n  \n": "[{x 7} {y 5}] line 4: column b: the value is missing",
 		"b, a\n1, x\n":                    "[{x 1}]",
 		"sep=;\na;b\nx,y;1\n":             "[{x,y 1}]",
 		"a|b\nx|1\na|b\ny|2":              "[{x 1} {y 2}]",
@@ -113,7 +115,14 @@ func TestCSV_Shapes(t *testing.T) {
 		"a,b\n\"open,1\ny,2\n":            "[{y 2}] line 2: column a: the quoted cell is not closed",
 		"a,b\nx,1,\n":                     "line 2: the row has 3 columns instead of 2",
 		"a,b\n,\n":                        "[]",
-		"a,a,b\nx,y,1\n":                  "[{x 1}]",
+		"a,a,b\nx,y,1\n":                  "column A more than once",
+		"c,d\n1,2\n3,4\na,b\nx,1\n":       "line 1 has as many cells",
+		"a,b\nK\xf6ln,1\n":                "set ReadOptions.Encoding",
+		"a,b\nx,\"1,250.00\"\n":           "has thousands separators",
+		"a;b\nx;1'250\n":                  "has thousands separators",
+		"a,b\nx,\"1,250\"\n":              "is ambiguous",
+		"a;b\nx;1,5\n":                    "set ReadOptions.DecimalComma",
+		"a,b\nx,7e3\ny,70e-1\nz,0x10\n":   "[{x 7000} {y 7}] line 4",
 		"a,b,c,c\nx,1,2,3\n":              "[{x 1}]",
 		"a;b\nx;1.000\n":                  "DecimalComma",
 		"a,b\nx,9223372036854775808\n":    "out of range",
@@ -131,12 +140,23 @@ func TestCSV_Options(t *testing.T) {
 		pair
 		At time.Time
 	}
-	expect[pair](t, "f.csv", "a,a,b\nx,y,1\n", format.Options{StrictHeader: true}, "ReadOptions.Columns")
-	expect[map[string]string](t, "f.csv", "a,a,b\nx,y,1\n", format.Options{}, "[map[a:y b:1]]")
+	expect[pair](t, "f.csv", "a,a,b\nx,y,1\n", format.Options{}, "ReadOptions.Columns")
+	expect[map[string]string](t, "f.csv", "a,a,b\nx,y,1\n", format.Options{}, "column a more than once")
 	expect[pair](t, "f.csv", "x,1\ny,2\n", format.Options{NoHeader: true}, "[{x 1} {y 2}]")
 	expect[pair](t, "f.csv", "t\n\nk:k\n1:x\n", format.Options{SkipLines: 2, Delimiter: ':', Columns: []string{"b", "a"}}, "[{x 1}]")
 	expect[pair](t, "f.csv", "a;b\n-;1.000,0\n;\n", format.Options{DecimalComma: true, Null: []string{"-"}, SkipBlankRows: true}, "[{ 1000}]")
-	expect[pair](t, "f.csv", "a,b\n\"\x80\",1\n,\n", format.Options{Encoding: "cp1252", NoQuotes: true, KeepBlankRows: true}, `[{"€" 1} { 0}]`)
+	expect[pair](t, "f.csv", "a,b\n\"\x80\",1\n,\n", format.Options{Encoding: "cp1252", NoQuotes: true, KeepBlankRows: true}, `[{"€" 1}] line 3: column b: the value is missing`)
+	expect[pair](t, "f.csv", "a,b\n\x93\x8c\x8b\x9e,1\n", format.Options{Encoding: "shift_jis"}, "[{東京 1}]")
+	expect[pair](t, "f.csv", "a,b\n\xff,1\n", format.Options{Encoding: "shift_jis"}, "not valid shift_jis")
+	expect[pair](t, "f.csv", "a,b\nK\x94ln,1\n", format.Options{Encoding: "cp850"}, "[{Köln 1}]")
+	expect[string](t, "f", "K\xf6ln", format.Options{}, "[K\xf6ln]")
+	expect[string](t, "f", "K\xf6ln", format.Options{Encoding: "utf-8"}, "not valid UTF-8")
+	expect[string](t, "f", "a\x00b\x00", format.Options{}, "UTF-16 without a byte order mark")
+	expect[dated](t, "f.csv", "a,b,at\nx,1,45356\n", format.Options{}, "Excel's count of days")
+	zoned := format.Options{TimeLayouts: []string{"15:04 MST"}}
+	expect[dated](t, "f.csv", "a,b,at\nx,1,20:00 UTC\nx,1,20:00 PST\n", zoned, `UTC}] line 3: column at: "20:00 PST" has an`)
+	expect[pair](t, "f.jsonl", "[\n{\"b\":1}]", format.Options{}, "line 1: this is a JSON array")
+	expect[pair](t, "f.jsonl", `[{"b":1}]`, format.Options{}, "line 1: this is a JSON array")
 	expect[pair](t, "f.csv", "a,b\n\xfc,1\n", format.Options{Encoding: "utf-8"}, "not valid UTF-8")
 	expect[dated](t, "f.csv", "a,b,at\nx,1,05/03/2024\n", format.Options{}, "TimeLayouts")
 	expect[dated](t, "f.csv", "a,b,at\nx,1,2023-02-29\n", format.Options{}, "is not a date")
@@ -148,6 +168,30 @@ func TestCSV_Options(t *testing.T) {
 		"line 3: expected an object, found null\nline 4: column B: expected a number")
 	expect[string](t, "f", "a\rb\r\rc", format.Options{}, "[a b  c]")
 	expect[string](t, "f", "a\rb\nc\r\n", format.Options{}, "[a\rb c]")
+}
+
+func TestCSV_ReadsNoValueAsAnother(t *testing.T) {
+	type amount struct{ B float64 }
+	expect[amount](t, "f.csv", "a;b\nx;1.250\n", format.Options{}, "is ambiguous")
+	expect[amount](t, "f.csv", "a;b\nx;1.250\n", format.Options{Delimiter: ';'}, "[{1.25}]")
+	expect[amount](t, "f.csv", "b\n1\n\n2\n", format.Options{}, "line 3: column b: the value is missing")
+	expect[amount](t, "f.csv", "b\n1\n\n2\n", format.Options{SkipBlankRows: true}, "[{1} {2}]")
+	type count struct{ B sql.NullInt64 }
+	expect[count](t, "f.csv", "b\r\n1\r\n\r\n", format.Options{}, "[{{1 true}} {{0 false}}]")
+	expect[count](t, "f.csv", "\n1\n", format.Options{NoHeader: true}, "[{{0 false}} {{1 true}}]")
+	expect[count](t, "f.csv", "a,b\n,\n", format.Options{}, "[{{0 false}}]")
+	expect[count](t, "f.csv", "b\n"+`"{""Int64"":5,""Valid"":true}"`, format.Options{}, "[{{5 true}}]")
+	expect[count](t, "f.jsonl", "{}\n{\"c\":1}", format.Options{}, "[{{0 false}}] line 2: the document has no field")
+	expect[struct{ B big.Int }](t, "f.csv", "a,b\nx,\n", format.Options{}, "the value is missing")
+	type price struct {
+		B int `parquet:",decimal(2:18)"`
+	}
+	expect[price](t, "f.csv", "b\n12.34\n-0.5\n0\n", format.Options{}, "[{1234} {-50} {0}]")
+	expect[price](t, "f.csv", "b\n1234\n", format.Options{}, "[{1234}]")
+	expect[price](t, "f.jsonl", `{"b":12.0}`, format.Options{}, "a decimal tag does not scale JSON")
+	if _, err := readAll[price](memory{"f.csv", "b\n12.5\n12\n"}, format.Options{}, 1000); !errors.Is(err, format.ErrMixedScale) {
+		t.Errorf("got %v, want %v", err, format.ErrMixedScale)
+	}
 }
 
 // TestSplits_ChangeNeitherRecordsNorLines uses random text, most of which is malformed.
