@@ -33,7 +33,6 @@
 //	internal/connrecycle     closing of API connections without failing a call
 //	internal/dashboard       the web UI
 //	internal/datadir         the files of the data directory
-//	internal/datanotices     the map-reduce notices of a job and its descendants
 //	internal/diskpressure    backpressure when disks fill up, reclaiming space, and the ballast
 //	internal/diskwatchdog    detection of stalled and full disks
 //	internal/exit            a node's exit codes

@@ -118,11 +118,6 @@ func (s *server) readJob(ctx context.Context, v *fsm.View, q *apiv1.GetJobReques
 			return nil, err
 		}
 	}
-	if q.GetWaitMs() == 0 && !q.GetWithResult() {
-		for _, warning := range s.childNotices.Warnings(v, j) {
-			res.Job.Warnings = append(res.Job.Warnings, convert.ValidUTF8(warning))
-		}
-	}
 	if q.GetWithResult() && j.State.Ended() {
 		turn := s.cfg.Memory.NewTurn()
 		defer turn.End()

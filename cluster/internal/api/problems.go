@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
@@ -101,7 +100,6 @@ func (s *server) sharedFacts(
 		return nil, err
 	}
 	common.Held = held
-	common.SearchedRuns = sync.OnceValues(s.latestNotices)
 	all := map[string]*problems.Facts{}
 	of := func(ns string) *problems.Facts {
 		if all[ns] == nil {
@@ -152,19 +150,6 @@ func (s *server) takeCensus() ([]*fsm.RouteCensus, error) {
 	v := s.host.Machine().View()
 	defer v.Close()
 	return v.Census(s.wallMS())
-}
-
-// latestNotices settles for the previous search if a new one takes long.
-func (s *server) latestNotices() (problems.NoticedRuns, error) {
-	soon, cancel := context.WithTimeout(context.Background(), censusWait)
-	defer cancel()
-	return s.noticedRuns.Get(soon)
-}
-
-func (s *server) searchNotices() (problems.NoticedRuns, error) {
-	v := s.host.Machine().View()
-	defer v.Close()
-	return problems.SearchNotices(v)
 }
 
 // wallMS returns the cluster's time, or this node's if that is not known.

@@ -16,7 +16,6 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/api/authz"
 	"github.com/fanfold/fanfold/cluster/internal/api/inbound"
 	"github.com/fanfold/fanfold/cluster/internal/api/signalexamples"
-	"github.com/fanfold/fanfold/cluster/internal/datanotices"
 	"github.com/fanfold/fanfold/cluster/internal/httpapi"
 	"github.com/fanfold/fanfold/cluster/internal/jobindex"
 	"github.com/fanfold/fanfold/cluster/internal/metrichistory"
@@ -128,9 +127,6 @@ type server struct {
 	census  problems.Paced[[]*fsm.RouteCensus]
 	auth    *authz.Authenticator
 
-	childNotices datanotices.Children
-	noticedRuns  problems.Paced[problems.NoticedRuns]
-
 	viewStreams streamCounts
 	signalTypes signalexamples.Registry
 	slowUploads slowUploads
@@ -187,8 +183,6 @@ func New(h Host, cfg Config) http.Handler {
 	}
 	s.revoking = make(chan struct{}, 1)
 	s.census.Compute = s.takeCensus
-	s.noticedRuns.Compute = s.searchNotices
-	s.noticedRuns.Unhurried = true
 	s.auth = s.authenticator()
 	json := strictjson.Codecs()
 	path, handler := apiv1connect.NewFanfoldHandler(s,

@@ -47,11 +47,11 @@ func problemPage(ns string, p *apiv1.Problem) string {
 		return "cluster"
 	case code == "NOT_COMPENSATED" && p.GetJob() != "": // it may not be in the dead-letter queue
 		return taskPage(ns, p.GetJob(), "", nil)
-	case code == "UNCERTAIN_EFFECTS" && p.GetJob() != "", code == "DATA_NOTICES" && p.GetJob() != "":
+	case code == "UNCERTAIN_EFFECTS" && p.GetJob() != "":
 		return taskPage(ns, p.GetJob(), "", nil)
 	case code == "DEAD_JOBS", code == "JOBS_FAILING", code == "UNCERTAIN_EFFECTS", code == "NOT_COMPENSATED":
 		return address("errors", "namespace", ns)
-	case code == "SCHEDULE_FAILING", code == "SCHEDULE_REJECTED", code == "SCHEDULE_BLOCKED", code == "DATA_NOTICES":
+	case code == "SCHEDULE_FAILING", code == "SCHEDULE_REJECTED", code == "SCHEDULE_BLOCKED":
 		return address("schedules", "namespace", ns)
 	case code == "WEBHOOK_FAILING":
 		return address("webhooks", "namespace", ns)

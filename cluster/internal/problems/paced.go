@@ -25,8 +25,6 @@ const (
 // small cluster thus gets fresh results, and a large one cheap ones. It is safe for concurrent use.
 type Paced[T any] struct {
 	Compute func() (T, error)
-	// Unhurried lifts maxRest, for a value on which no alert depends.
-	Unhurried bool
 
 	mu      sync.Mutex
 	running chan struct{} // closed when the computation under way ends; nil if there is none
@@ -76,9 +74,6 @@ func (p *Paced[T]) refresh() {
 }
 
 func (p *Paced[T]) rest(took time.Duration) time.Duration {
-	if p.Unhurried {
-		return restFactor * took
-	}
 	return max(min(restFactor*took, maxRest), minRestFactor*took)
 }
 

@@ -44,22 +44,3 @@ func TestPaced_TurnsAPanicIntoAnError(t *testing.T) {
 		t.Error(err)
 	}
 }
-
-func TestPaced_AnUnhurriedValueTakesAHundredthOfTheTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var busy time.Duration
-		p := Paced[int]{Unhurried: true, Compute: func() (int, error) {
-			time.Sleep(10 * time.Second)
-			busy += 10 * time.Second
-			return 0, nil
-		}}
-		for start := time.Now(); time.Since(start) < 3000*time.Second; time.Sleep(time.Second) {
-			if _, err := p.Get(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if busy != 30*time.Second {
-			t.Errorf("it has computed for %v of 3,000 s", busy)
-		}
-	})
-}

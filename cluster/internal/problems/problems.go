@@ -52,15 +52,10 @@ type Facts struct {
 	ClusterFull bool // the cluster has reached its quota
 	HasBulk     bool // the cluster version has bulk operations, and can lift pauses
 
-	// SearchedRuns returns a recent result of SearchNotices.
-	SearchedRuns func() (NoticedRuns, error)
-
 	uncertain     []fsm.DeadView // failed or canceled jobs that list uncompensated tasks, oldest first
 	moreUncertain bool
 	endpoints     []endpoint
 
-	noticed    map[string][]noticedRun  // by schedule, newest first
-	unsearched map[string]bool          // schedules with map-reduces whose search has no result yet
 	holdups    map[fsm.JobID]fsm.Holdup // of the jobs that block schedules
 	failedRuns map[string]failedRuns    // by schedule
 	scheduled  map[fsm.Route]string     // a schedule that needs each route
@@ -137,7 +132,6 @@ var checks = []check{
 	{"SCHEDULE_FAILING", (*Facts).failingSchedules, "more schedules are failing", []string{"schedule", "list"}},
 	{"SCHEDULE_REJECTED", (*Facts).rejectedSchedules, "more schedules lost a run", []string{"schedule", "list"}},
 	{"SCHEDULE_BLOCKED", (*Facts).blockedSchedules, "more schedules are blocked", []string{"schedule", "list"}},
-	{"DATA_NOTICES", (*Facts).dataNotices, "more schedules have notices", []string{"schedule", "list"}},
 	{"KEY_HELD", (*Facts).heldKeys, "more jobs hold keys that jobs wait for",
 		[]string{"job", "list", "--state", "WAITING"}},
 	{"WORKER_STUCK", (*Facts).stuckWorkers, "more workers are stuck", []string{"worker", "list"}},

@@ -33,9 +33,7 @@ func (f *Facts) Read(v *fsm.View) (err error) {
 	if f.uncertain, f.moreUncertain, err = v.UncertainJobs(f.Namespace); err != nil {
 		return err
 	}
-	err = cmp.Or(f.readAttempts(v), f.readSchedules(v), f.readFailedRuns(v), f.readEndpoints(v))
-	f.readNotices(v)
-	return err
+	return cmp.Or(f.readAttempts(v), f.readSchedules(v), f.readFailedRuns(v), f.readEndpoints(v))
 }
 
 func (f *Facts) readAttempts(v *fsm.View) (err error) {

@@ -1518,7 +1518,7 @@ type Problem struct {
 	// code is stable: NO_WORKERS, NO_WORKER_FOR_TASK, QUEUE_PAUSED, THROTTLED, BACKED_UP, ISOLATION, LONG_WAITS, FAILING,
 	// WORKER_LOST, WORKER_STUCK, WORKER_FAILING, INTERRUPTED, NOT_STOPPING, SLOW_ATTEMPT, HELD, NOT_COMPENSATED,
 	// SCHEDULE_BLOCKED, KEY_HELD, GRAPH_CONFLICT, DEAD_JOBS, QUOTA_FULL, SCHEDULE_REJECTED, WEBHOOK_FAILING,
-	// UNCERTAIN_EFFECTS, EXPIRING, DATA_NOTICES, JOBS_FAILING, SCHEDULE_FAILING.
+	// UNCERTAIN_EFFECTS, EXPIRING, JOBS_FAILING, SCHEDULE_FAILING.
 	Code     string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	Severe   bool   `protobuf:"varint,2,opt,name=severe,proto3" json:"severe,omitempty"` // work has stopped or is failing
 	Title    string `protobuf:"bytes,3,opt,name=title,proto3" json:"title,omitempty"`

@@ -17,7 +17,7 @@ var problemSubjects = map[string]string{
 	"NOT_COMPENSATED": "tasks", "UNCERTAIN_EFFECTS": "tasks", "SCHEDULE_BLOCKED": "tasks", "KEY_HELD": "tasks",
 	"WORKER_STUCK": "workers", "WORKER_LOST": "workers", "WORKER_FAILING": "workers", "NOT_STOPPING": "workers", "INTERRUPTED": "workers",
 	"GRAPH_CONFLICT": "workers", "DEAD_JOBS": "tasks", "SCHEDULE_REJECTED": "tasks", "WEBHOOK_FAILING": "webhooks",
-	"DATA_NOTICES": "tasks", "JOBS_FAILING": "tasks", "SCHEDULE_FAILING": "tasks",
+	"JOBS_FAILING": "tasks", "SCHEDULE_FAILING": "tasks",
 }
 
 // maxNamespaceFailures ends the checks of a cluster that cannot answer, where each costs a timeout.
