@@ -85,8 +85,8 @@ func TestPrint_NeedsNoGoTypes(t *testing.T) {
 	printsAsWritten(t, key{Base{"e\x00u"}, time.Unix(1e9, 0).UTC(), new(int16(-2)), [2]bool{true}, netip.MustParseAddr("192.0.2.1"), 0.3},
 		value{1, 1e6, 0.1, []byte("x"), map[string][]int64{"a": {1}}, &value{N: 2}, "text", 0}, value{})
 	printsAsWritten(t, key{}, 1)
-	if got, want := printed(t, tableOf(t, data.Row[int, *string]{Value: new("")}, data.Row[int, *string]{}).Stored, data.AsCSV, -1),
-		"key,value\n0,\"\"\n0,\n"; got != want {
+	table := tableOf(t, data.Row[int, *string]{Value: new("")}, data.Row[int, *string]{}).Stored
+	if got, want := printed(t, table, data.AsCSV, -1), "key,value\n0,\"\"\n0,\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -113,7 +113,8 @@ func TestPrint_LimitsRowsAndKeepsJSONValid(t *testing.T) {
 			t.Errorf("%d rows: %q, want %q", limit, got, want)
 		}
 	}
-	wantError(t, table.Print(t.Context(), new(strings.Builder), data.AsJSONLines, -1), "row 2: it has bytes that are not UTF-8")
+	wantError(t, table.Print(t.Context(), new(strings.Builder), data.AsJSONLines, -1),
+		"row 2: it has bytes that are not UTF-8")
 	table = tableOf(t, data.Row[string, float64]{Key: "b", Value: math.NaN()}).Stored
 	if got, want := printed(t, table, data.AsJSONLines, -1), `{"key":"b","value":"NaN"}`+"\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -193,11 +193,11 @@ func TestDaily_RetryPublishesTheDayThatFailed(t *testing.T) {
 func TestDaily_PublishesNoWrongDay(t *testing.T) {
 	const good = `{"id":1,"customer":7,"cents":5,"day":"1999-12-31","region":"n"}` + "\n"
 	for want, payments := range map[string]string{
-		"0 rows for customer 8": strings.Replace(good, ":7", ":8", 1),
-		"2 rows for customer 9": strings.Replace(good, ":7", ":9", 1),
-		"[absent:Cents]":        good + strings.NewReplacer("cents", "amount", `"id":1`, `"id":2`).Replace(good),
-		"rows of version 0":     good + strings.Replace(good, ":5", ":6", 1),
-		"received=1999-12-30":   strings.Replace(good, "12-31", "12-30", 1),
+		"0 rows for customer 8":              strings.Replace(good, ":7", ":8", 1),
+		"2 rows for customer 9":              strings.Replace(good, ":7", ":9", 1),
+		"column Cents: the value is missing": good + strings.NewReplacer("cents", "amount", `"id":1`, `"id":2`).Replace(good),
+		"rows of version 0":                  good + strings.Replace(good, ":5", ":6", 1),
+		"received=1999-12-30":                strings.Replace(good, "12-31", "12-30", 1),
 	} {
 		dir := in(t, map[string]string{
 			"customers.csv":                        "id,name\n7,Ada\n9,Grace\n9,Hopper\n",

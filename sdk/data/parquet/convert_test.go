@@ -21,7 +21,7 @@ import (
 )
 
 // converted reads a column of the fixture of testdata/oracle.py into T, and checks that the null in
-// the next row is the zero value, even after a bad record.
+// the next row is a bad record or an empty value, even after a bad record.
 func converted[T any](t *testing.T, tag string) string {
 	content, err := os.ReadFile("testdata/types/pyarrow.parquet")
 	must(t, err)
@@ -40,7 +40,11 @@ func converted[T any](t *testing.T, tag string) string {
 	if _, bad := failed.(*format.BadRecord); failed != nil && !bad {
 		return "fatal: " + failed.Error()
 	}
-	if null, err := read(); err != nil || (!reflect.ValueOf(null).Elem().IsZero() && tag != "year") {
+	null, err := read()
+	needsValue := format.NeedsValue(reflect.TypeFor[T]())
+	isRejected := strings.Contains(fmt.Sprint(err), "the value is missing")
+	isEmpty := err == nil && reflect.ValueOf(null).Elem().IsZero()
+	if tag != "year" && ((needsValue && !isRejected) || (!needsValue && !isEmpty)) {
 		t.Errorf("%s: null became %v, %v", tag, *null, err)
 	}
 	if failed != nil {

@@ -39,7 +39,9 @@ func (w *writer) compile(t reflect.Type, tag tag) (parquet.Node, encoder, error)
 func isNull(v reflect.Value) bool {
 	switch v.Kind() {
 	case reflect.Pointer:
-		return v.IsNil() || ((v.Elem().Kind() == reflect.Pointer || v.Elem().Kind() == reflect.Struct) && isNull(v.Elem()))
+		inner := v.Type().Elem()
+		isNullable := inner.Kind() == reflect.Pointer || format.IsSQLNull(inner)
+		return v.IsNil() || (isNullable && isNull(v.Elem()))
 	case reflect.Struct:
 		return !format.Present(v).IsValid()
 	}

@@ -119,7 +119,7 @@ func TestRows_SaysWhatDoesNotFit(t *testing.T) {
 		"column price: 1.25 does not fit into int":    once[struct{ Price int }](t, file),
 		`column name: "name 0" does not fit into int`: once[struct{ Name int }](t, file),
 		"column total: 1.5 does not fit into int":     once[struct{ Total int }](t, file),
-		"column maybe: 128 does not fit into int8":    once[struct{ Maybe int8 }](t, file),
+		"column maybe: 128 does not fit into int8":    once[struct{ Maybe *int8 }](t, file),
 		"goes into a struct":                          once[[]string](t, file),
 		"column list (list) cannot be read into int":  once[struct{ List int }](t, file),
 		"cannot be read into chan int":                once[struct{ Name chan int }](t, file),

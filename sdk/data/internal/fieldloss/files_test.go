@@ -144,8 +144,10 @@ func TestKeys_ThatWouldSortOrMatchByTheirTextAreRefused(t *testing.T) {
 		From netip.Addr
 	}
 	data.Join("joined", keyedBy[key], keyedBy[key], noMatch[key])
-	wantText(t, panicOf(func() { data.Sort("sorted", keyedBy[key]) }), "sort by the text that the marshaler of netip.Addr")
-	wantText(t, panicOf(func() { data.Join("joined", keyedBy[stamp], keyedBy[stamp], noMatch[stamp]) }), "match by the text")
+	wantText(t, panicOf(func() { data.Sort("sorted", keyedBy[key]) }),
+		"sort by the text that the marshaler of netip.Addr")
+	wantText(t, panicOf(func() { data.Join("joined", keyedBy[stamp], keyedBy[stamp], noMatch[stamp]) }),
+		"match by the text")
 	wantText(t, panicOf(func() {
 		data.OrderValues(data.MapReduce("ordered", identity, sum), func(int) *big.Int { return nil })
 	}), "marshaler of big.Int")
@@ -161,7 +163,10 @@ func TestCSV_NullsEmptyTextsDecimalsAndBytesAreReadBack(t *testing.T) {
 	}
 	sent := []visit{
 		{},
-		{Page: new(""), Note: sql.NullString{Valid: true}, Count: sql.NullInt64{Valid: true}, Cents: new(-5), Raw: []byte{255}},
+		{
+			Page: new(""), Note: sql.NullString{Valid: true}, Count: sql.NullInt64{Valid: true},
+			Cents: new(-5), Raw: []byte{255},
+		},
 	}
 	var got []visit
 	visits := data.Map("visits", func(_ context.Context, _ int, emit func(visit)) error {
@@ -169,7 +174,10 @@ func TestCSV_NullsEmptyTextsDecimalsAndBytesAreReadBack(t *testing.T) {
 		emit(sent[1])
 		return nil
 	})
-	receive := data.Map("receive", func(_ context.Context, v visit, _ func(int)) error { got = append(got, v); return nil })
+	receive := data.Map("receive", func(_ context.Context, v visit, _ func(int)) error {
+		got = append(got, v)
+		return nil
+	})
 	withCluster(t, func(t *testing.T, c *cluster) {
 		c.deploy(visits, receive)
 		file := must(must(run(c, visits, data.List(0))).WriteRows(t.Context(), t.TempDir(), data.AsCSV))[0]

@@ -243,7 +243,10 @@ func TestJoin_NullKeysMatchNothing(t *testing.T) {
 }
 
 func TestLookup_FindsPointerKeysOnlyIfItIsShared(t *testing.T) {
-	sorted := data.Sort("sorted", func(_ context.Context, n int, emit func(oddKey, int)) error { emit(oddKeyOf(n), n); return nil })
+	sorted := data.Sort("sorted", func(_ context.Context, n int, emit func(oddKey, int)) error {
+		emit(oddKeyOf(n), n)
+		return nil
+	})
 	lookup := data.SharedLookup[oddKey, int]("lookup")
 	find := data.Sort("find", func(ctx context.Context, n int, emit func(int, int)) error {
 		table, err := lookup.Get(ctx)

@@ -2,11 +2,13 @@ package fieldloss_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
 
+	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/data/parquet"
 )
@@ -23,10 +25,11 @@ const (
 
 var (
 	readSales = data.Map("read", func(_ context.Context, s sale, emit func(sale)) error { emit(s); return nil })
-	sortSales = data.Sort("sort", func(_ context.Context, r data.Row[data.NoKey, sale], emit func(data.NoKey, sale)) error {
-		emit(r.Key, r.Value)
-		return nil
-	})
+	sortSales = data.Sort("sort",
+		func(_ context.Context, r data.Row[data.NoKey, sale], emit func(data.NoKey, sale)) error {
+			emit(r.Key, r.Value)
+			return nil
+		})
 )
 
 func TestInput_FailsBeforeItPublishes(t *testing.T) {
@@ -115,5 +118,19 @@ func TestSkipBad_CarriesBadRecordsToTheLastTableAndExport(t *testing.T) {
 		if empty := must(run(c, sortSales, read(renamedSale).Source())); empty.Skipped != 1 {
 			t.Errorf("got %d bad records from a table without rows, want 1", empty.Skipped)
 		}
+	})
+}
+
+func TestStrictGraph_OfRelease09FindsItsTask(t *testing.T) {
+	type results = []map[string]any
+	gate := sdk.NewTask("read.strict", func(context.Context, results) (map[string]any, error) {
+		return nil, errors.New("only the worker's task may run")
+	})
+	stored := sdk.NewWorkflow("read", func(in sdk.Ref[results]) sdk.Ref[map[string]any] { return sdk.Then(in, gate) })
+	withCluster(t, func(t *testing.T, c *cluster) {
+		c.deploy(readSales)
+		must(run(c, stored, results{{"mapped": map[string]int{"records_read": 1}}}))
+		_, err := run(c, stored, results{{"mapped": map[string]int{"cells_read_as_zero": 1}}})
+		wantText(t, fmt.Sprint(err), "records were read as zero")
 	})
 }

@@ -92,7 +92,9 @@ var sqlReaders = map[data.Layout]string{
 	parquet.Layout:        `read_parquet('%s/part-*') /* %s */`,
 }
 
-func compare[In, T any, K comparable](c comparison, job *data.Reduction[In, K, T, T], from data.Source[In], reader string) {
+func compare[In, T any, K comparable](
+	c comparison, job *data.Reduction[In, K, T, T], from data.Source[In], reader string,
+) {
 	var types, values []string
 	for _, column := range c.columns {
 		types = append(types, fmt.Sprintf("%s: '%s'", column, sqlTypes[column]))
@@ -164,10 +166,11 @@ func TestRandomTables_EqualDuckDBOrFailBeforeTheyAreWritten(t *testing.T) {
 		emit(row.N, row)
 		return nil
 	}
-	joined := data.Join("joined", byNumber, byNumber, func(_ context.Context, _ *int, l, _ numberRow, emit func(numberRow)) error {
-		emit(l)
-		return nil
-	})
+	joined := data.Join("joined", byNumber, byNumber,
+		func(_ context.Context, _ *int, l, _ numberRow, emit func(numberRow)) error {
+			emit(l)
+			return nil
+		})
 	pairs := data.Sort("pairs", func(_ context.Context, r data.Row[*int, numberRow], emit func(int, numberRow)) error {
 		emit(0, r.Value)
 		return nil

@@ -170,7 +170,7 @@ func (c compiler) dynamic(p place) Check {
 		return all(c.of(p), when(hasContent, p.name, text))
 	}
 	becomesText := func(v reflect.Value) bool { return v.Type() == timeType || v.Type() == reflect.TypeFor[[]byte]() }
-	checkType := when(becomesText, p.name, "holds a time or bytes, which would come back as a string: use a concrete type")
+	checkType := when(becomesText, p.name, "holds a time or bytes, which would become a string: use a concrete type")
 	return inTarget(all(checkType, func(v reflect.Value) error {
 		if check := c.of(p.with(v.Type(), true)); check != nil {
 			return check(v)

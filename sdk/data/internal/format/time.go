@@ -89,10 +89,15 @@ func checkZone(t time.Time, layout string, text []byte) error {
 		"read the column as a string, and use time.ParseInLocation", clipped(text))
 }
 
-// commonTime is a shortcut for 2024-03-05 10:30:00, also with T and Z. It is several times as fast
-// as time.Parse.
+// commonTime is a shortcut for 2024-03-05 10:30:00, also with T and Z, and for its date. It is
+// several times as fast as time.Parse.
 func commonTime(text []byte) (_ time.Time, ok bool) {
 	const size = len(time.DateTime)
+	midnight := [size]byte([]byte("2006-01-02 00:00:00"))
+	if len(text) == len(time.DateOnly) {
+		copy(midnight[:], text)
+		text = midnight[:]
+	}
 	if len(text) == size+1 && text[size] == 'Z' {
 		text = text[:size]
 	}

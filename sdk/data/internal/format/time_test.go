@@ -6,7 +6,7 @@ import (
 )
 
 func TestCommonTime_AgreesWithTheLibrary(t *testing.T) {
-	for _, valid := range []string{"2024-02-29 23:59:59", "1900-10-30T10:00:00Z", "0000-01-01 00:00:00"} {
+	for _, valid := range []string{"2024-02-29 23:59:59", "1900-10-30T10:00:00Z", "0000-01-01 00:00:00", "2024-02-29"} {
 		if _, ok := commonTime([]byte(valid)); !ok {
 			t.Errorf("%s does not take the shortcut", valid)
 		}

@@ -27,7 +27,8 @@ func encodingNamed(name string) (encoding.Encoding, error) {
 	case name == "", e == unicode.UTF8:
 		return nil, nil
 	case e == nil, e == encoding.Replacement:
-		return nil, fmt.Errorf("unknown ReadOptions.Encoding %q: use a name such as utf-16le, windows-1252 or shift_jis", name)
+		return nil, fmt.Errorf("unknown ReadOptions.Encoding %q: "+
+			"use a name such as utf-16le, windows-1252 or shift_jis", name)
 	}
 	return e, nil
 }

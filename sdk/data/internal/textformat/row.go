@@ -20,7 +20,8 @@ type dialect struct {
 	cr        bool // a lone carriage return ends a row
 }
 
-// row holds the positions of the cells of one row. No cell is copied.
+// row holds the positions of the cells of one row. No cell is copied. Package encoding/csv would
+// turn a CRLF in a cell into LF, and cannot continue after a stray quote or end a row at a lone CR.
 type row struct {
 	dialect
 	text   []byte

@@ -145,7 +145,8 @@ func TestCSV_Options(t *testing.T) {
 	expect[pair](t, "f.csv", "x,1\ny,2\n", format.Options{NoHeader: true}, "[{x 1} {y 2}]")
 	expect[pair](t, "f.csv", "t\n\nk:k\n1:x\n", format.Options{SkipLines: 2, Delimiter: ':', Columns: []string{"b", "a"}}, "[{x 1}]")
 	expect[pair](t, "f.csv", "a;b\n-;1.000,0\n;\n", format.Options{DecimalComma: true, Null: []string{"-"}, SkipBlankRows: true}, "[{ 1000}]")
-	expect[pair](t, "f.csv", "a,b\n\"\x80\",1\n,\n", format.Options{Encoding: "cp1252", NoQuotes: true, KeepBlankRows: true}, `[{"€" 1}] line 3: column b: the value is missing`)
+	expect[pair](t, "f.csv", "a,b\n\"\x80\",1\n,\n", format.Options{Encoding: "cp1252", NoQuotes: true, KeepBlankRows: true},
+		`[{"€" 1}] line 3: column b: the value is missing`)
 	expect[pair](t, "f.csv", "a,b\n\x93\x8c\x8b\x9e,1\n", format.Options{Encoding: "shift_jis"}, "[{東京 1}]")
 	expect[pair](t, "f.csv", "a,b\n\xff,1\n", format.Options{Encoding: "shift_jis"}, "not valid shift_jis")
 	expect[pair](t, "f.csv", "a,b\nK\x94ln,1\n", format.Options{Encoding: "cp850"}, "[{Köln 1}]")
@@ -154,7 +155,8 @@ func TestCSV_Options(t *testing.T) {
 	expect[string](t, "f", "a\x00b\x00", format.Options{}, "UTF-16 without a byte order mark")
 	expect[dated](t, "f.csv", "a,b,at\nx,1,45356\n", format.Options{}, "Excel's count of days")
 	zoned := format.Options{TimeLayouts: []string{"15:04 MST"}}
-	expect[dated](t, "f.csv", "a,b,at\nx,1,20:00 UTC\nx,1,20:00 PST\n", zoned, `UTC}] line 3: column at: "20:00 PST" has an`)
+	expect[dated](t, "f.csv", "a,b,at\nx,1,20:00 UTC\nx,1,20:00 PST\n", zoned,
+		`UTC}] line 3: column at: "20:00 PST" has an`)
 	expect[pair](t, "f.jsonl", "[\n{\"b\":1}]", format.Options{}, "line 1: this is a JSON array")
 	expect[pair](t, "f.jsonl", `[{"b":1}]`, format.Options{}, "line 1: this is a JSON array")
 	expect[pair](t, "f.csv", "a,b\n\xfc,1\n", format.Options{Encoding: "utf-8"}, "not valid UTF-8")
@@ -189,7 +191,8 @@ func TestCSV_ReadsNoValueAsAnother(t *testing.T) {
 	expect[price](t, "f.csv", "b\n12.34\n-0.5\n0\n", format.Options{}, "[{1234} {-50} {0}]")
 	expect[price](t, "f.csv", "b\n1234\n", format.Options{}, "[{1234}]")
 	expect[price](t, "f.jsonl", `{"b":12.0}`, format.Options{}, "a decimal tag does not scale JSON")
-	if _, err := readAll[price](memory{"f.csv", "b\n12.5\n12\n"}, format.Options{}, 1000); !errors.Is(err, format.ErrMixedScale) {
+	_, err := readAll[price](memory{"f.csv", "b\n12.5\n12\n"}, format.Options{}, 1000)
+	if !errors.Is(err, format.ErrMixedScale) {
 		t.Errorf("got %v, want %v", err, format.ErrMixedScale)
 	}
 }
