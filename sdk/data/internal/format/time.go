@@ -2,6 +2,7 @@ package format
 
 import (
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -89,8 +90,8 @@ func checkZone(t time.Time, layout string, text []byte) error {
 		"read the column as a string, and use time.ParseInLocation", clipped(text))
 }
 
-// commonTime is a shortcut for 2024-03-05 10:30:00, also with T and Z, and for its date. It is
-// several times as fast as time.Parse.
+// commonTime is a shortcut for 2024-03-05 10:30:00, also with T, a fraction and Z, and for its
+// date. It is several times as fast as time.Parse.
 func commonTime(text []byte) (_ time.Time, ok bool) {
 	const size = len(time.DateTime)
 	midnight := [size]byte([]byte("2006-01-02 00:00:00"))
@@ -98,8 +99,15 @@ func commonTime(text []byte) (_ time.Time, ok bool) {
 		copy(midnight[:], text)
 		text = midnight[:]
 	}
-	if len(text) == size+1 && text[size] == 'Z' {
-		text = text[:size]
+	if len(text) > size && text[len(text)-1] == 'Z' {
+		text = text[:len(text)-1]
+	}
+	var nanoseconds uint64
+	if places := len(text) - size - 1; 0 < places && places <= 9 && text[size] == '.' {
+		if nanoseconds, ok = digits(text[size+1:]); ok {
+			nanoseconds *= uint64(math.Pow10(9 - places))
+			text = text[:size]
+		}
 	}
 	if len(text) != size {
 		return time.Time{}, false
@@ -116,6 +124,6 @@ func commonTime(text []byte) (_ time.Time, ok bool) {
 	year := 100*pair(0, 99) + pair(2, 99)
 	month := time.Month(pair(5, 12))
 	day := pair(8, 31)
-	t := time.Date(year, month, day, pair(11, 23), pair(14, 59), pair(17, 59), 0, time.UTC)
+	t := time.Date(year, month, day, pair(11, 23), pair(14, 59), pair(17, 59), int(nanoseconds), time.UTC)
 	return t, ok && month > 0 && day > 0 && (day <= 28 || t.Day() == day)
 }

@@ -6,7 +6,9 @@ import (
 )
 
 func TestCommonTime_AgreesWithTheLibrary(t *testing.T) {
-	for _, valid := range []string{"2024-02-29 23:59:59", "1900-10-30T10:00:00Z", "0000-01-01 00:00:00", "2024-02-29"} {
+	for _, valid := range []string{
+		"2024-02-29 23:59:59", "1900-10-30T10:00:00Z", "0000-01-01 00:00:00", "2024-02-29", "2024-02-29T10:00:00.025Z",
+	} {
 		if _, ok := commonTime([]byte(valid)); !ok {
 			t.Errorf("%s does not take the shortcut", valid)
 		}
