@@ -56,9 +56,12 @@ func loadLookupTable[K comparable, V any](ctx context.Context, from Table[K, V])
 	t.keys = codec.ForKey[K]().Untyped
 	if t.keys.EqualsLikeGo() {
 		t.byKey, err = loadRows(ctx, from, true, func(key K) (K, error) { return key, nil })
-	} else {
-		t.byEncoding, err = loadRows(ctx, from, true, t.encode)
+		return t, err
 	}
+	if err := t.keys.CheckMatching(); err != nil {
+		return t, sdk.Permanent(err)
+	}
+	t.byEncoding, err = loadRows(ctx, from, true, t.encode)
 	return t, err
 }
 
@@ -68,29 +71,10 @@ func loadLookupTable[K comparable, V any](ctx context.Context, from Table[K, V])
 // It is an error if a key has several rows, or if K has a pointer or a time, which a Go map would
 // compare by address or by zone.
 func Lookup[K comparable, V any](ctx context.Context, t Table[K, V]) (map[K]V, error) {
-	if key := reflect.TypeFor[K](); hasIdentity(key) {
-		const text = "a Go map cannot find keys of type %.120v, which have pointers or times: " +
-			"use data.SharedLookup or Table.All"
-		return nil, sdk.Permanent(fmt.Errorf(text, key))
+	if err := fieldloss.CheckMapKey(reflect.TypeFor[K]()); err != nil {
+		return nil, sdk.Permanent(err)
 	}
 	return loadRows(ctx, t, false, func(key K) (K, error) { return key, nil })
-}
-
-// hasIdentity reports whether == can tell equal values of a type apart.
-func hasIdentity(t reflect.Type) bool {
-	switch {
-	case t.PkgPath() == "unique": // equal values have one address, as in netip.Addr
-		return false
-	case t.Kind() == reflect.Array:
-		return hasIdentity(t.Elem())
-	case t.Kind() == reflect.Struct:
-		for field := range t.Fields() {
-			if hasIdentity(field.Type) {
-				return true
-			}
-		}
-	}
-	return t.Kind() == reflect.Pointer // a time has one for its zone
 }
 
 const maxLookupBytes = 1 << 30

@@ -111,10 +111,6 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 	if err != nil {
 		return nil, err
 	}
-	upstream, err := p.upstreamNotices(ctx, pl.source)
-	if err != nil {
-		return nil, err
-	}
 	w, c := &pl.work, &pl.splitter
 	var scanned scanResult
 	if p.stream != nil {
@@ -135,8 +131,11 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 	if err := checkSubmittedFiles(ctx, pl.source, c.found); err != nil {
 		return nil, err
 	}
-	// A streaming job's reducers run for empty input too, and only a split can carry a notice.
-	if len(pieces) == 0 && (p.stream != nil || len(upstream) > 0) {
+	if err := pl.carrySkipped(ctx); err != nil {
+		return nil, err
+	}
+	// A streaming job's reducers run for empty input too, and only a split can carry a count.
+	if len(pieces) == 0 && (p.stream != nil || w.Carried.Skipped > 0) {
 		pieces = [][]piece{nil}
 	}
 	if p.reuse != nil {
@@ -153,11 +152,7 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.Splits.Planned = len(pieces)
 	splits, err := pl.writeSplits(ctx, pieces)
-	if err == nil && len(upstream) > 0 {
-		err = w.writeLineage(ctx, lineage{Upstream: upstream})
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,8 @@ type dialect struct {
 	cr        bool // a lone carriage return ends a row
 }
 
-// row holds the positions of the cells of one row. No cell is copied.
+// row holds the positions of the cells of one row. No cell is copied. Package encoding/csv takes
+// three times as long, turns a CRLF in a cell into LF, and lets a stray quote swallow later rows.
 type row struct {
 	dialect
 	text   []byte
@@ -273,6 +274,16 @@ func (r *row) blank() bool {
 		}
 	}
 	return true
+}
+
+// filled counts the cells that are not empty. Spreadsheets pad a title with empty ones.
+func (r *row) filled() (n int) {
+	for i := range r.cells() {
+		if text, _ := r.cell(i); len(bytes.TrimSpace(text)) > 0 {
+			n++
+		}
+	}
+	return n
 }
 
 // equalLines reports whether each line of the row has as many delimiters as a whole row.
