@@ -46,8 +46,8 @@ type formerPartition struct {
 // formerDivided is a partition of an export into directories.
 type formerDivided struct {
 	formerPartition
-	TableDir string `json:"table_dir"`
-	MaxFiles int    `json:"max_files"`
+	TableDir string `json:"table_dir,omitzero"`
+	MaxFiles int    `json:"max_files,omitzero"`
 	// Survey is set in the step "survey".
 	Survey []Part `json:"survey,omitempty" fanfold:"shapeless"`
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -45,7 +46,15 @@ func startExport[In any](s site, w sdk.Submittable[In, []data.File], in In) expo
 }
 
 func (s site) outcome(job exportJob) error {
-	_, err := job.Await(s.Context())
+	ctx, cancel := context.WithTimeout(s.Context(), time.Hour) // virtual
+	defer cancel()
+	_, err := job.Await(ctx)
+	if ctx.Err() != nil {
+		for a := range s.client.Attempts(s.Context(), job.ID(), sdk.AttemptFilter{}) {
+			s.Logf("%.400v", a)
+		}
+		s.Fatal("the job does not finish")
+	}
 	return err
 }
 

@@ -174,6 +174,9 @@ func (q *exportSequence) files(pattern string) map[string]string {
 				return err
 			}
 			content, err := os.ReadFile(path.Join(q.folder, name))
+			if errors.Is(err, fs.ErrNotExist) { // the tasks of a canceled job are removing what they have staged
+				return nil
+			}
 			all[name] = string(content)
 			return err
 		}))

@@ -316,11 +316,11 @@ func TestSlips_AreNotSilent(t *testing.T) {
 	}, sum)
 	withCluster(t, func(t *testing.T, c *cluster) {
 		c.deploy(careless, base, panics)
-		must(run(c, careless, data.List(1)))
-		c.wantLogged("parameter limit: a mapper or reducer has ignored the error of Get")
+		_, err := run(c, careless, data.List(1))
+		wantText(t, fmt.Sprint(err), "a mapper or reducer has ignored the error of Get")
 		outage = errors.New("the disk is away")
-		must(run(c, careless, data.List(1).Given(limit.Is(5))))
-		c.wantLogged("the disk is away")
+		_, err = run(c, careless, data.List(1).Given(limit.Is(5)))
+		wantText(t, fmt.Sprint(err), "the disk is away")
 		outage = nil
 		wantText(t, rows(run(c, careless, data.List(1).Given(limit.Is(5)))), "[{5 1}]")
 
