@@ -50,10 +50,7 @@ func (s site) outcome(job exportJob) error {
 	defer cancel()
 	_, err := job.Await(ctx)
 	if ctx.Err() != nil {
-		for a := range s.client.Attempts(s.Context(), job.ID(), sdk.AttemptFilter{}) {
-			s.Logf("%.400v", a)
-		}
-		s.Fatal("the job does not finish")
+		s.Fatal("the job has not finished within an hour")
 	}
 	return err
 }
