@@ -315,15 +315,7 @@ func TestSlips_AreNotSilent(t *testing.T) {
 		return nil
 	}, sum)
 	withCluster(t, func(t *testing.T, c *cluster) {
-		c.deploy(careless, base, panics)
-		_, err := run(c, careless, data.List(1))
-		wantText(t, fmt.Sprint(err), "a mapper or reducer has ignored the error of Get")
-		outage = errors.New("the disk is away")
-		_, err = run(c, careless, data.List(1).Given(limit.Is(5)))
-		wantText(t, fmt.Sprint(err), "the disk is away")
-		outage = nil
-		wantText(t, rows(run(c, careless, data.List(1).Given(limit.Is(5)))), "[{5 1}]")
-
+		c.deploy(base, panics)
 		job := must(panics.Submit(t.Context(), c.client, data.JSONLines[int](c.file("n.jsonl", "1\n0\n"))))
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
@@ -335,6 +327,15 @@ func TestSlips_AreNotSilent(t *testing.T) {
 		c.deploy(ordered)
 		must(run(c, ordered, data.List(1)))
 		c.wantLogged()
+
+		c.deploy(careless)
+		_, err := run(c, careless, data.List(1))
+		wantText(t, fmt.Sprint(err), "a mapper or reducer has ignored the error of Get")
+		outage = errors.New("the disk is away")
+		_, err = run(c, careless, data.List(1).Given(limit.Is(5)))
+		wantText(t, fmt.Sprint(err), "the disk is away")
+		outage = nil
+		wantText(t, rows(run(c, careless, data.List(1).Given(limit.Is(5)))), "[{5 1}]")
 	})
 }
 
