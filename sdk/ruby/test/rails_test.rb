@@ -50,6 +50,15 @@ class RailsTest < FanfoldTest
     assert_equal [*0..899, *901..999], Array.new(seen.size) { seen.pop }.sort
   end
 
+  # The class stands in for the base class of Rails 8. nightly/transaction_test.rb has the real one.
+  def test_jobs_wait_for_the_commit_unless_the_application_has_chosen_otherwise
+    base = Class.new(ActiveJob::Base) { class_attribute :enqueue_after_transaction_commit, default: false }
+    Fanfold::AfterCommit.install(base)
+    immediate = Class.new(base) { self.enqueue_after_transaction_commit = false }
+    elsewhere = Class.new(base) { self.queue_adapter = :inline }
+    assert_equal [true, false, false], [Class.new(base), immediate, elsewhere].map(&:enqueue_after_transaction_commit)
+  end
+
   def test_errors_have_codes_and_a_bulk_names_what_it_has_stored
     assert_equal "NOT_FOUND", assert_raises(Fanfold::Error) { client.call("GetSchedule", name: "none") }.code
     stored = []

@@ -1,6 +1,7 @@
 # frozen_string_literal: true
 
 require "active_job"
+require_relative "../../fanfold/after_commit"
 require_relative "../../fanfold/job_options"
 
 module ActiveJob
@@ -26,6 +27,7 @@ module ActiveJob
         end.size
       end
 
+      # Rails 7.2 asks this. Fanfold::AfterCommit does the same for Rails 8.
       def enqueue_after_transaction_commit? = true
 
       # A continuation asks this at each checkpoint. Rails passes the job from 8.2 on.
@@ -75,6 +77,7 @@ end
 ActiveSupport.on_load(:active_job) do
   class_attribute :fanfold_settings, instance_accessor: false, default: {}.freeze
   extend Fanfold::JobOptions
+  Fanfold::AfterCommit.install(self)
 
   # The cluster repeats an interrupted job, so retry_on must not enqueue a second one.
   def rescue_with_handler(error) = Fanfold.current&.interrupted? ? nil : super
