@@ -2,6 +2,7 @@
 
 # .ci/ruby runs the tests in a copy of the Sidekiq guide's application, with the installed gem and a node.
 require "minitest/autorun"
+require "minitest/mock"
 require "timeout"
 require_relative "jobs"
 
@@ -44,6 +45,35 @@ class FanfoldTest < Minitest::Test
   ensure
     worker.stop
     thread.join
+  end
+
+  # Yields a client whose requests pass a proxy. It answers with the status and code that reject returns
+  # for the body, and for the path if it takes that too.
+  def behind_proxy(reject)
+    server = TCPServer.new("127.0.0.1", 0)
+    acceptor = Thread.new { loop { Thread.new(server.accept) { |socket| forward(socket, reject) } } }
+    yield Fanfold::Client.new(address: "127.0.0.1:#{server.addr[1]}", namespace: client.namespace)
+  ensure
+    acceptor.kill.join
+    server.close
+  end
+
+  def forward(socket, reject)
+    return unless (head = socket.gets("\r\n\r\n"))
+
+    body = socket.read(head[/content-length: (\d+)/i, 1].to_i)
+    status, code = reject.call(*[body, head[/ (\S+)/, 1]].first(reject.arity))
+    return if status == :close
+
+    error = status == 413 && !code ? "[]" : JSON.generate({ code: code || "NO_ROUTE", message: "blocked" })
+    return socket.write("HTTP/1.0 #{status} No\r\nContent-Type: application/json\r\n\r\n#{error}") if status
+
+    TCPSocket.open(*ENV.fetch("FANFOLD_ADDR").split(":")) do |node|
+      node.write(head.sub("\r\n", "\r\nConnection: close\r\n"), body)
+      socket.write(node.read)
+    end
+  ensure
+    socket.close
   end
 
   # Ends the job's backoffs until it has failed, and returns its error.

@@ -5,42 +5,6 @@ require_relative "helper"
 class WorkerTest < FanfoldTest
   def sessions(queue) = client.call("ListWorkers").fetch("workers", []).select { |one| one.to_json.include?(queue) }
 
-  # Yields a client whose requests pass a proxy. It answers with the status and code that reject returns.
-  def behind_proxy(reject)
-    server = TCPServer.new("127.0.0.1", 0)
-    acceptor = Thread.new { loop { Thread.new(server.accept) { |socket| forward(socket, reject) } } }
-    yield Fanfold::Client.new(address: "127.0.0.1:#{server.addr[1]}", namespace: client.namespace)
-  ensure
-    acceptor.kill.join
-    server.close
-  end
-
-  def forward(socket, reject)
-    return unless (head = socket.gets("\r\n\r\n"))
-
-    body = socket.read(head[/content-length: (\d+)/i, 1].to_i)
-    status, code = reject.call(body)
-    return if status == :close
-
-    error = status == 413 && !code ? "[]" : JSON.generate({ code: code || "NO_ROUTE", message: "blocked" })
-    return socket.write("HTTP/1.0 #{status} No\r\nContent-Type: application/json\r\n\r\n#{error}") if status
-
-    TCPSocket.open(*ENV.fetch("FANFOLD_ADDR").split(":")) do |node|
-      node.write(head.sub("\r\n", "\r\nConnection: close\r\n"), body)
-      socket.write(node.read)
-    end
-  ensure
-    socket.close
-  end
-
-  # Submits one attempt, with step options that only other SDKs offer.
-  def submit_with(**options)
-    step = { name: "t", kind: "task", task: "t", input: { op: "input" } }
-    step[:options] = { retry: { max_attempts: 1 }, **options }
-    graph = { v: 1, name: "t", steps: [step], output: { op: "step", step: "t" } }
-    client.call("SubmitJobs", jobs: [{ graph:, input: { inline: ["0"].pack("m0") } }]).dig("results", 0, "id")
-  end
-
   # The shutdown period is longer than the test waits, so only the signal itself can interrupt the job.
   def test_a_continuation_resumes_at_its_cursor_after_quiet_and_after_a_deploy
     flags = ["-r", "#{__dir__}/jobs.rb", "-q", "import,0", "-t", "600", "--lease", "5"]
@@ -84,7 +48,8 @@ class WorkerTest < FanfoldTest
   def test_a_result_that_cannot_be_serialized_or_delivered_does_not_repeat_the_work
     use_own_namespace
     runs = []
-    results = [-> { Float::NAN }, -> { "x" * 9000 }, -> { raise Fanfold::Permanent, "blocked" }, -> { "late" }]
+    results = [-> { Float::NAN }, -> { raise Fanfold::Permanent, "x" * 9000 },
+               -> { raise Fanfold::Permanent, "blocked" }, -> { "late" }]
     rejected = []
     polls = [404, 502, 200, nil, [403, "FORBIDDEN"]]
     # An empty request follows each rejection. In the end, one passes in a long series of rejections.
@@ -99,15 +64,15 @@ class WorkerTest < FanfoldTest
     behind_proxy(reject) do |via|
       with_worker({ "t" => ->(n, _) { results[runs.push(n).last].call } }, via:) do
         assert_match "cannot be serialized", exhaust(client.submit("t", 0)).message
-        2.times { assert_match "HTTP 413", exhaust(client.submit("t", 1)).message }
+        assert_match "HTTP 413", exhaust(client.submit("t", 1)).message
         assert_match "the report was rejected", exhaust(client.submit("t", 2)).message
         assert_equal "late", client.result(client.submit("t", 3))
       end
     end
-    assert_equal [0, 1, 1, 2, 3], runs
-    assert_includes 3..5, rejected.count(413) # a proxy may block a client that causes many more
+    assert_equal [0, 1, 2, 3], runs
+    assert_equal 5, rejected.count(413) # a proxy may block a client that causes many more
     assert_equal 6, rejected.count(403)
-    assert_equal 3, @log.string.scan("counts as failed").size
+    assert_equal 2, @log.string.scan("counts as failed").size
     assert_equal 1, @log.string.scan(/outcome of job \w{26} is not reported yet/).size
   end
 
@@ -170,206 +135,6 @@ class WorkerTest < FanfoldTest
         [9200, 9100, 9000].each { |size| assert_equal size, client.result(client.submit("t", size)).size }
       end
     end
-  end
-
-  def test_a_result_above_the_body_limit_passes_in_chunks
-    use_own_namespace
-    text = "é" * 400_000 # some chunks end inside a character
-    hiccups = [404, 200, 502, nil, 403]
-    runs = 0
-    behind_proxy(->(body) { body.size > 500_000 ? 413 : (hiccups.shift if body.include?('"blob"')) }) do |via|
-      with_worker({ "t" => ->(*) { "#{runs += 1}#{text}" } }, via:) do
-        assert_equal "1#{text}", client.result(client.submit("t", nil))
-      end
-    end
-  end
-
-  def test_a_large_report_asks_whether_it_may_be_sent
-    server = TCPServer.new("127.0.0.1", 0)
-    connection = Fanfold.const_get(:Connection).new("127.0.0.1:#{server.addr[1]}", nil, nil)
-    reporter = Fanfold.const_get(:Reporter).new(connection, "n") { Float::INFINITY }
-    sender = Thread.new { reporter.send(:post, "s", ["1" * (2 << 20)]) }
-    socket = server.accept
-    assert_match(/^expect: 100-continue/i, socket.gets("\r\n\r\n"))
-    socket.write("HTTP/1.1 413 No\r\nContent-Length: 0\r\n\r\n")
-    assert_equal 413, sender.value.status
-    assert_empty socket.read
-
-    # A proxy that refuses the question is not asked again.
-    [true, false].each do |asks|
-      sender = Thread.new { reporter.send(:post, "s", ["1" * (2 << 20)]) }
-      socket.close
-      socket = server.accept
-      assert_equal asks, socket.gets("\r\n\r\n").match?(/^expect:/i)
-      asks ? socket.write("HTTP/1.1 417 No\r\nContent-Length: 0\r\n\r\n") : socket.close
-      sender.join
-    end
-  ensure
-    [socket, server].compact.each(&:close)
-  end
-
-  # They would share the link, and all time out.
-  def test_large_reports_still_take_turns_after_one_was_rejected
-    gate = Fanfold.const_get(:RequestGate).new
-    bytes = 2 << 20
-    too_large = Fanfold::Error.new("HTTP", "too large", status: 413)
-    assert_raises(Fanfold::Error) { gate.asking(bytes) { raise too_large } }
-    events = Queue.new
-    upload = lambda do
-      events << :begins
-      sleep 0.01
-      events << :ends
-    end
-    Array.new(3) { Thread.new { gate.admit(bytes, &upload) } }.each(&:join)
-    assert_equal %i[begins ends] * 3, Array.new(6) { events.pop }
-  end
-
-  def test_a_result_fails_if_its_chunks_are_rejected_too
-    use_own_namespace
-    chunks = 0
-    reject = lambda do |body|
-      chunks += 1 if body.include?('"blob"')
-      413 if body.size > 100_000
-    end
-    behind_proxy(reject) do |via|
-      with_worker({ "t" => ->(*) { "x" * 300_000 } }, via:) do
-        2.times { assert_match "HTTP 413", exhaust(client.submit("t", nil)).message }
-      end
-    end
-    assert_equal 1, chunks # a proxy may block a client that causes many errors
-  end
-
-  # Otherwise the cluster would run the finished job again.
-  def test_a_result_fails_if_its_chunks_cannot_pass_before_a_shutdown_ends
-    use_own_namespace
-    chunks = 0
-    reject = ->(body) { body.size > 500_000 ? 413 : ([429, "OVERLOADED"] if body.include?('"blob"') && (chunks += 1)) }
-    behind_proxy(reject) do |via|
-      worker = via.worker({ "t" => ->(*) { "x" * 600_000 } }, drain: 0.1)
-      thread = Thread.new { worker.run }
-      id = client.submit("t", nil)
-      eventually { chunks.positive? }
-      worker.stop
-      thread.join
-      assert_equal "FAILURE", client.call("GetJob", id:).dig("job", "state")
-    end
-  end
-
-  def test_a_result_fails_if_its_chunks_cannot_pass_before_a_hard_timeout
-    use_own_namespace
-    outage = [502, 502]
-    reject = lambda do |body|
-      next outage.shift if body.include?('"graph":true')
-
-      body.size > 500_000 ? 413 : ([429, "OVERLOADED"] if body.include?('"blob"'))
-    end
-    behind_proxy(reject) do |via|
-      with_worker({ "t" => ->(*) { "x" * 600_000 } }, via:) do
-        id = submit_with(hard_timeout_ms: 4000)
-        assert_match "HTTP 413", assert_raises(Fanfold::Error) { client.result(id) }.message
-      end
-    end
-  end
-
-  def test_chunks_outlast_a_heartbeat_timeout
-    use_own_namespace
-    blocked_until = Fanfold.now + 5
-    reject = lambda do |body|
-      body.size > 500_000 ? 413 : ([429, "OVERLOADED"] if body.include?('"blob"') && Fanfold.now < blocked_until)
-    end
-    behind_proxy(reject) do |via|
-      with_worker({ "t" => ->(*) { "x" * 600_000 } }, via:) do
-        id = submit_with(heartbeat_ms: 1500)
-        assert_equal 600_000, client.result(id).size
-      end
-    end
-  end
-
-  def test_a_result_whose_report_gets_no_response_passes_in_chunks_before_its_timeout
-    use_own_namespace
-    behind_proxy(->(body) { :close if body.size > 500_000 }) do |via|
-      with_worker({ "t" => ->(*) { "x" * 1_200_000 } }, via:) do
-        ids = client.submit_all(Array.new(5) { ["t", nil, { attempts: 1, timeout: 1 }] })
-        ids.each { |id| assert_equal 1_200_000, client.result(id).size }
-      end
-    end
-  end
-
-  def test_a_result_that_ends_late_in_a_drain_passes_in_chunks
-    use_own_namespace
-    behind_proxy(->(body) { 413 if body.size > 500_000 }) do |via|
-      worker = via.worker({ "t" => ->(*) { worker.stop && ("x" * 600_000) } }, drain: 2)
-      id = client.submit("t", nil)
-      worker.run
-      assert_equal 600_000, client.result(id).size
-    end
-  end
-
-  # Returns the extra seconds of each try, for requests that need the given times.
-  def waits_of(needed, probe_seconds:, answered:)
-    now = 0
-    uplink = Fanfold.const_get(:Uplink).new do
-      now += probe_seconds
-      raise Fanfold::Error.new("OUTCOME_UNKNOWN", "lost") unless answered
-    end
-    probe = nil
-    uplink.define_singleton_method(:start_stall_probes) { probe = super() }
-    waits = []
-    try = lambda do |needs|
-      uplink.measure(300_000) do |wait|
-        waits << wait
-        now += [needs, 4 + wait].min
-        raise Fanfold::Error.new("OUTCOME_UNKNOWN", "slow"), cause: Net::ReadTimeout.new if needs > 4 + wait
-      end
-    rescue Fanfold::Error
-      probe&.join
-      retry if waits.size < 20
-    end
-    Fanfold.stub(:now, -> { now }) { needed.each(&try) }
-    waits
-  end
-
-  def test_large_requests_get_more_time_while_the_link_is_slow
-    assert_equal [*[0] * 8, 108, 108, 108, 0], waits_of([40, 40, 0, 0], probe_seconds: 3, answered: true)
-  end
-
-  def test_a_node_answers_the_probe_of_the_link
-    uplink = Fanfold.const_get(:Connection).new(ENV.fetch("FANFOLD_ADDR"), nil, nil).uplink
-    now = 0
-    Fanfold.stub(:now, -> { now += 1 }) { assert uplink.send(:probe, 100) }
-  end
-
-  def test_a_quick_probe_abandons_a_lost_long_try
-    now = 0
-    uplink = Fanfold.const_get(:Uplink).new { now += 0.7 } # the round trips to a distant node
-    lost = ->(_wait) { 2000.times { now += 1 if sleep(0.01) } }
-    Fanfold.stub(:now, -> { now }) do
-      uplink.send(:allow, 30, 120)
-      assert_equal "OUTCOME_UNKNOWN", assert_raises(Fanfold::Error) { uplink.measure(300_000, &lost) }.code
-    end
-  end
-
-  def test_lost_requests_get_no_long_try
-    assert_equal [0], waits_of([Float::INFINITY], probe_seconds: 30, answered: false).uniq
-    assert_equal [0], waits_of([Float::INFINITY], probe_seconds: 0.3, answered: true).uniq
-  end
-
-  # A proxy may block a client that causes many errors, and the client's other jobs then run again.
-  def test_reports_find_a_lowered_body_limit_together
-    limit = Fanfold.const_get(:BodyLimit).new
-    attempt = Struct.new(:stopped).new
-    too_large = Fanfold::Error.new("HTTP", "too large", status: 413)
-    limit.upload(attempt, 10, too_large) { nil }
-    limit.passed(10)
-    rejections = Queue.new
-    reject = lambda do
-      sleep 0.005
-      rejections << 413
-      too_large
-    end
-    errors = Array.new(30) { Thread.new { limit.upload(attempt, 10, nil, &reject) } }.map(&:value)
-    assert_equal [413] * 30, errors.map(&:status)
-    assert_operator rejections.size, :<, 2 * 30
   end
 
   def test_a_report_that_always_gets_a_500_delays_no_other

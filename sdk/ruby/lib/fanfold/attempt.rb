@@ -7,9 +7,7 @@ module Fanfold
     CLOCK_LAG = 1 # a timeout begins a little earlier for the cluster, in seconds
     private_constant :MAX_COUNT, :CLOCK_LAG
 
-    attr_reader :session, :deadline, :latest_progress # :nodoc:
-    # The earliest time at which its lease, and so its hard timeout, may have begun.
-    attr_accessor :leased_after # :nodoc:
+    attr_reader :session, :latest_progress # :nodoc:
 
     def initialize(task, session, draining = nil)
       @task = task
@@ -67,10 +65,11 @@ module Fanfold
       nil
     end
 
-    # Has the latest progress sent again, which restarts a heartbeat timeout. The worker sends each
-    # object only once, so this makes a copy.
-    def repeat_progress # :nodoc:
-      @latest_progress = (@latest_progress || { lease: }).dup
+    def report_of(json) = "#{result_prefix}#{json}}" # :nodoc:
+
+    # Returns the JSON of a report's result, or nil.
+    def result_in(report) # :nodoc:
+      report.byteslice(result_prefix.bytesize...-1) if report.start_with?(result_prefix)
     end
 
     # Calls the handler, and returns the JSON of the report.
@@ -80,7 +79,7 @@ module Fanfold
       check!
       result = handlers.fetch(@task["task"]).call(@task["input"], self)
       check! if interrupted?
-      %({"lease":"#{lease}","result":#{encode(result)}})
+      report_of(encode(result))
     rescue Exception => e # rubocop:disable Lint/RescueException -- LoadError and SystemExit are failures too
       JSON.generate({ lease:, **outcome_of(e) })
     ensure
@@ -88,6 +87,8 @@ module Fanfold
     end
 
     private
+
+    def result_prefix = %({"lease":"#{lease}","result":)
 
     def stop_reason = Fanfold.now >= @deadline ? :timeout : @stopped
 

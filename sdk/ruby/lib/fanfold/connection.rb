@@ -26,11 +26,8 @@ module Fanfold
     # Names are not resolved, because DNS may give another answer when the client connects.
     LOOPBACK = /\A(localhost|::1|127(\.(25[0-5]|2[0-4]\d|1?\d?\d)){3})\z/i
 
-    attr_reader :uplink
-
     def initialize(address, certificates, token)
       @certificates = certificates
-      @uplink = Uplink.new { |padding, wait| request("/v1/worker/report", %(#{padding}{"reports":[]}), wait:) }
       @nodes = Array(address).join(",").split(",").map { |node| url_of(node.strip, token) }
       if @nodes.empty? || !@nodes.all?(certificates ? URI::HTTPS : URI::HTTP)
         raise Error.new("INVALID", "an address must be HOST:PORT or a URL, which with certificates needs https")
@@ -91,14 +88,12 @@ module Fanfold
       node, http = take
       http ||= connect(node)
       body = yield if block_given?
-      http.read_timeout = http.write_timeout = wait + Uplink.usual_timeout(body.to_s.bytesize)
-      http.continue_timeout = 0.3 # for a request with the header Expect, which a proxy may ignore
+      http.read_timeout = http.write_timeout = wait + 3 + (body.to_s.bytesize / 1e6)
       response = http.send_request(body ? "POST" : "GET", node.path + path, body, @headers.merge(headers))
       raise error_of(response) unless %w[200 202].include?(response.code)
       raise EOFError, "the response is incomplete" if response.body.bytesize < response.content_length.to_i
 
-      json = response.content_type == ValueStream::CONTENT_TYPE ? ValueStream.value_of(response.body) : response.body
-      decoded = JSON.parse(json, max_nesting: false)
+      decoded = JSON.parse(response.body, max_nesting: false)
       @answered = Fanfold.now
       kept = @lock.synchronize { @idle.push(http) if node.equal?(@nodes.first) }
       [response.code.to_i, decoded]
@@ -107,7 +102,6 @@ module Fanfold
       raise
     rescue *NETWORK_ERRORS => e
       leave(node)
-      @uplink.timed_out(body.to_s.bytesize) if e.is_a?(Timeout::Error)
       status = response&.code&.to_i if e.is_a?(JSON::ParserError) # such as a proxy's page
       raise Error.new(http ? "OUTCOME_UNKNOWN" : "UNAVAILABLE", "#{node}: #{Fanfold.text(e.message)[0, 500]}", status:)
     ensure

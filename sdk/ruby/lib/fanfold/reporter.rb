@@ -5,13 +5,13 @@ module Fanfold
   # They stay together during an outage. If their request fails while an empty one passes, each gets a
   # thread, so that the others overtake one that never passes. A worker's slots limit those threads.
   class Reporter
-    BATCH_BYTES = RequestGate::LARGE_BYTES
-    USUAL_BODY_LIMIT = RequestGate::USUAL_BODY_LIMIT
+    BATCH_BYTES = 256 << 10
+    MAX_REQUESTS = 32 # at once, so that the threads do not use up the file descriptors
     # These say nothing about a request's content, and an empty request needs no leader.
     BUSY_STATUSES = [429, 503].freeze
     BUSY_SECONDS = 2 # of retries, so that a rate limit does not make a confirmation start over
     # With these statuses, a proxy may object to the content of one request, or may reject all for a moment.
-    CONTENT_STATUSES = [400, 403, 406].freeze
+    CONTENT_STATUSES = [400, 403, 406, 413].freeze
     # A report's content is blamed if this many empty requests pass, and it is then rejected as often.
     # The two kinds do not alternate, in case the proxy takes turns among its backends. They are few and
     # slow, because a proxy may block a client that causes many errors.
@@ -29,27 +29,35 @@ module Fanfold
     WARNING_SECONDS = 60
     MAX_NAMED = 20
 
-    Entry = Struct.new(:attempt, :report, :thread, :too_large) # the last is an error 413 that it got alone
+    # The result is the JSON that could still be uploaded. Lost means that the leader lacks the upload.
+    Entry = Struct.new(:attempt, :report, :result, :uploaded, :thread, :lost)
 
-    # The block returns when the drain of a shutdown ends.
-    def initialize(connection, namespace, &drain_end)
+    attr_reader :uploader
+
+    # Background runs a block in a thread.
+    def initialize(connection, session, background)
       @connection = connection
-      @namespace = JSON.generate(namespace)
+      @namespace = JSON.generate(session.namespace)
       @queue = Queue.new
-      @gate = RequestGate.new
-      @chunks = ChunkSender.new(namespace.to_s, self, drain_end)
+      @requests = SizedQueue.new(MAX_REQUESTS) # a semaphore
+      @uploader = Uploader.new(connection, session, self, background)
       @turn = Mutex.new
-      @body_limit = BodyLimit.new
       @next_warning = @unreliable_until = @rejected_in_a_row = 0
       @lock = Mutex.new
-      @unanswered = {}.compare_by_identity # entries by attempt
+      @unanswered = {} # entries by lease
     end
 
     # It ignores an attempt's second report: the release at a shutdown must not overtake the result.
     def add(attempt, report)
-      @lock.synchronize do
-        @queue.push(@unanswered[attempt] = Entry.new(attempt, report)) unless @unanswered.key?(attempt)
-      end
+      entry = Entry.new(attempt, report, attempt.result_in(report))
+      return unless @lock.synchronize { @unanswered[attempt.lease] ||= entry }.equal?(entry)
+
+      entry.result.nil? || @uploader.admit(attempt, entry.result.bytesize) ? @queue.push(entry) : upload(entry)
+    end
+
+    # Queues the report with which an upload has ended.
+    def resume(attempt, report, uploaded:)
+      @queue.push(@lock.synchronize { @unanswered[attempt.lease] = Entry.new(attempt, report, nil, uploaded) })
     end
 
     # Yields the attempts whose reports were answered, from any thread. It does not return.
@@ -69,7 +77,7 @@ module Fanfold
 
     # Names the jobs whose reports a shutdown abandons.
     def warn_of_unanswered
-      jobs = @lock.synchronize { @unanswered.keys.map(&:job) }
+      jobs = @lock.synchronize { @unanswered.values.map { |entry| entry.attempt.job } }
       return if jobs.empty?
 
       Fanfold.log("the worker stops with #{jobs.size} unreported jobs, which may run again or fail as interrupted: " \
@@ -77,30 +85,6 @@ module Fanfold
     end
 
     def idle? = @lock.synchronize { @unanswered.empty? }
-
-    # Whether a large request runs or waits.
-    def uploading? = @gate.uploading?
-
-    # Returns whether an empty request passes.
-    def probe(session)
-      error = post(session, [], retry_for: BUSY_SECONDS)
-      @unreliable_until = Fanfold.now + UNRELIABLE_SECONDS if error && !error.transient?
-      error.nil?
-    end
-
-    # Makes one try, and returns the response.
-    def request(path, body, headers = {})
-      @gate.admit(body.bytesize) do
-        @connection.uplink.measure(body.bytesize) do |wait|
-          @gate.asking(body.bytesize) do |expect|
-            @connection.request(path, body, wait:, headers: headers.merge(expect)).last
-          end
-        end
-      end
-    rescue Error => e
-      pause_in_outage(e)
-      raise
-    end
 
     # Without this warning, the job would seem to hang in its handler.
     def warn_of(attempt, error)
@@ -112,81 +96,69 @@ module Fanfold
 
     private
 
+    def upload(entry)
+      entry.report = nil # it would double the memory
+      @uploader.start(entry.attempt, entry.result)
+    end
+
+    # Returns the attempts that are over.
     def answered(entries)
-      attempts = entries.map(&:attempt)
-      @lock.synchronize { attempts.each { |attempt| @unanswered.delete(attempt) } }
+      lost, over = entries.partition { |entry| entry.lost && entry.uploaded }
+      lost.each { |entry| @uploader.restart(entry.attempt) }
+      over.map(&:attempt).each do |attempt|
+        @uploader.forget(attempt)
+        @lock.synchronize { @unanswered.delete(attempt.lease) }
+      end
+    end
+
+    # Returns whether an empty request passes.
+    def probe(session)
+      error = post(session, [], retry_for: BUSY_SECONDS)
+      @unreliable_until = Fanfold.now + UNRELIABLE_SECONDS if error && !error.transient?
+      error.nil?
     end
 
     # Returns whether a node has answered, or false if the content of some report is in the way. A job
     # whose report is dropped runs again, so this outlasts a proxy that rejects everything.
     def deliver_together(session, entries)
       reports = entries.map(&:report)
-      return false if in_the_way?(reports)
-
-      # If a proxy ignores a large request, chunks need the time.
-      retry_for = reports.sum(&:bytesize) > USUAL_BODY_LIMIT ? BUSY_SECONDS : QUIET_SECONDS
-      while (error = post(session, reports, retry_for:))
-        entries.first.too_large = error if error.status == 413 && entries.one?
+      while (error = post(session, reports, retry_for: QUIET_SECONDS))
         return false if error.status == 413
         # The outage may have ended just before the empty request.
         return !post(session, reports) if !BUSY_STATUSES.include?(error.status) && probe(session)
 
-        warn_of(entries.first.attempt, error) if retry_for == QUIET_SECONDS
-        retry_for = QUIET_SECONDS
+        warn_of(entries.first.attempt, error)
         sleep 0.5
       end
       true
-    end
-
-    # Whether later reports would have to wait long for these.
-    def in_the_way?(reports)
-      bytes = reports.sum(&:bytesize)
-      return true if bytes > USUAL_BODY_LIMIT && any_large_apart? # these would most likely fail like it
-
-      (uploading? && bytes > BATCH_BYTES) || @connection.uplink.slow?(bytes)
-    end
-
-    def any_large_apart?
-      @lock.synchronize { @unanswered.each_value.any? { |one| one.thread && one.report.bytesize > USUAL_BODY_LIMIT } }
     end
 
     # Returns the thread. Its error is raised by run.
     def deliver_apart(entry, done)
       runner = Thread.current
       Thread.new do
-        deliver_alone(entry.attempt, entry.report, entry.too_large)
-        done.call(answered([entry]))
+        deliver_alone(entry) ? done.call(answered([entry])) : upload(entry)
       rescue Exception => e # rubocop:disable Lint/RescueException
         runner.raise(e)
       end
     end
 
-    # Returns when a node has answered the report or its replacement.
-    def deliver_alone(attempt, report, too_large)
+    # Returns true when a node has answered the report or its replacement, or false if its result must be
+    # uploaded.
+    def deliver_alone(entry)
+      attempt = entry.attempt
+      report = entry.report
       (1..).each do |round|
-        error = upload(attempt, report, round == 1 ? too_large : nil) do
-          round == 1 && !unreliable? ? post(attempt.session, [report]) : post_in_turn(attempt.session, report)
-        end
+        error = round == 1 && !unreliable? ? post(attempt.session, [report]) : post_in_turn(attempt.session, report)
+        return false if error&.status == 413 && entry.result.to_s.bytesize > Uploader::SMALL
+
         error, blamed = confirm(attempt, report, error)
-        break if !error || (blamed && replace(attempt, report, error))
+        return true if !error || (blamed && replace(attempt, report, error))
 
         warn_of(attempt, error)
         # Tries come in threes, because the first after a poll may always meet the same bad backend.
         rest(attempt, [round / 2.0, 4].min) if error.transient? || (round % 3).zero?
       end
-    end
-
-    # Returns the last error of a report. The block posts it, unless an earlier error stands for that.
-    def upload(attempt, report, earlier_error, &)
-      return @body_limit.upload(attempt, report.bytesize, earlier_error, &) unless @chunks.fit?(attempt, report)
-
-      error = earlier_error || yield
-      unanswered = error && error.status.nil? && report.bytesize > USUAL_BODY_LIMIT
-      return error unless error&.status == 413 || unanswered
-      return if @chunks.deliver(attempt, report)
-
-      # Another backend may accept the whole report.
-      @chunks.refused? ? @body_limit.upload(attempt, report.bytesize, error, &) : error
     end
 
     # A shutdown cuts the pause short, because it waits only briefly for the last reports.
@@ -210,7 +182,6 @@ module Fanfold
 
     # Returns the last error of a report, and whether its size or content is to blame.
     def confirm(attempt, report, error)
-      return [error, true] if error&.status == 413
       return [error, false] if !suspect?(attempt, error) || unreliable?
       return [error, false] unless CONFIRMATIONS.times.all? { probe(attempt.session) }
 
@@ -238,7 +209,7 @@ module Fanfold
     # has a result or a permanent error is not repeated.
     def replace(attempt, report, error)
       outcome = JSON.parse(report, max_nesting: false)
-      permanent = outcome.key?("result") || outcome.dig("error", "permanent") == true
+      permanent = outcome.key?("result") || outcome.key?("blob") || outcome.dig("error", "permanent") == true
       # A proxy that filters content may reject its own error page too.
       reason = Connection.from_proxy?(error) ? "HTTP #{error.status}" : Fanfold.text(error.message)
       failure = { lease: attempt.lease, error: { message: "the report was rejected: #{reason}", permanent: } }
@@ -271,11 +242,25 @@ module Fanfold
     # Makes one try, and returns whether the cluster has accepted all the reports.
     def accepted?(session, reports)
       body = %({"session":"#{session}","namespace":#{@namespace},"reports":[#{reports.join(",")}]})
-      response = request("/v1/worker/report", body)
+      response = request(body)
       Connection.expect_from_node(response, "rejected")
-      @body_limit.passed(reports.sum(&:bytesize))
-      response["rejected"].each { |one| Fanfold.log("a report was rejected: #{one["message"]}") }
+      response["rejected"].each do |one|
+        next Fanfold.log("a report was rejected: #{one["message"]}") unless one["code"] == "NOT_FOUND"
+
+        @lock.synchronize { @unanswered[one["lease"]]&.lost = true }
+      end
       response["rejected"].empty?
+    end
+
+    def request(body)
+      entered = @requests.push(nil)
+      wait = body.bytesize > Uploader::SMALL ? Uploader::PIECE_WAIT : 0
+      @connection.request("/v1/worker/report", body, wait:).last
+    rescue Error => e
+      pause_in_outage(e)
+      raise
+    ensure
+      entered&.pop
     end
 
     def pause_in_outage(error)

@@ -4,7 +4,7 @@ module Fanfold
   # Keeps a worker's session alive. When the cluster has ended it, the next poll opens another.
   class Session
     # The interval is the time between two heartbeats, in seconds.
-    attr_reader :id, :interval
+    attr_reader :id, :interval, :lease
 
     def initialize(connection, hello, lease)
       @connection = connection
@@ -17,7 +17,14 @@ module Fanfold
     # The ID is a secret.
     def inspect = "#<Fanfold::Session>"
 
+    def namespace = @hello[:namespace]
+
     def expired? = Fanfold.now > @renewed + @lease
+
+    # Is called when a node has answered a request of that session.
+    def renew(session, sent)
+      @renewed = [@renewed, sent].compact.max if session == id
+    end
 
     # The time between two polls when an outage or a shutdown has lasted that many seconds. Most are
     # short. Later, quick polls would only use up a proxy's rate limit. The time varies, because a
@@ -32,7 +39,7 @@ module Fanfold
       Connection.expect_from_node(response, "tasks")
       log_loss if id && id != response["session"]
       @id = response["session"]
-      @renewed = sent
+      renew(id, sent)
       @outage_since = nil
       response
     rescue Error => e
@@ -49,7 +56,7 @@ module Fanfold
     def tell(flag, retry_for: 2)
       return false unless id
 
-      body = JSON.generate({ session: id, namespace: @hello[:namespace], flag => true })
+      body = JSON.generate({ session: id, namespace:, flag => true })
       @connection.retrying(retry_for) { @connection.request("/v1/worker/heartbeat", body) }
       true
     rescue Error
@@ -59,17 +66,25 @@ module Fanfold
     # Returns whether the entries have arrived. They have a request of their own, because a poll
     # may be waiting for jobs.
     def progress(entries)
-      body = JSON.generate({ session: id, namespace: @hello[:namespace], progress: entries })
+      body = JSON.generate({ session: id, namespace:, progress: entries })
       @connection.request("/v1/worker/heartbeat", body)
       true
     rescue Error
       false
     end
 
+    # Says that the handlers of these leases have returned. Returns the leases that are revoked.
+    def finished(session, leases)
+      body = JSON.generate({ session:, namespace:, running: leases, finished: leases })
+      _, response = @connection.request("/v1/worker/heartbeat", body)
+      Connection.expect_from_node(response, "cancel")
+      response["cancel"]
+    end
+
     # Asks for that many jobs beyond the slots of the only queue.
     def prefetch(slots)
       work = { prefetch: [{ queue: @hello[:queues].keys.first, slots: }] }
-      body = JSON.generate({ session: id, work:, namespace: @hello[:namespace] })
+      body = JSON.generate({ session: id, work:, namespace: })
       @connection.request("/fanfold.v1.Fanfold/SendWork", body)
     end
 

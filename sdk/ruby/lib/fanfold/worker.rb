@@ -23,7 +23,8 @@ module Fanfold
       @concurrency = concurrency
       @prefetch = Prefetch.new
       @session = Session.new(connection, @hello, lease)
-      @reporter = Reporter.new(connection, namespace) { @stopping_since ? @stopping_since + @drain : Float::INFINITY }
+      @reporter = Reporter.new(connection, @session, method(:background))
+      @uploader = @reporter.uploader
       @waiting = Queue.new
       @lock = Mutex.new
       @held = {} # attempts by lease, until their reports are answered
@@ -48,7 +49,7 @@ module Fanfold
     def run
       @concurrency.times { background { work } }
       @helpers = [background { @reporter.run { |done| forget(done) } }, background { watch }, background { drain }]
-      @helpers << background { send_progress }
+      @helpers << background { send_progress } << background { @uploader.run }
       @helpers << background { adapt } if @hello[:slots].zero?
       poll until @stopping_since && (held.empty? || stopping_for > @drain)
       release_unfinished
@@ -91,8 +92,6 @@ module Fanfold
       raise @failure if @failure
 
       previous = @session.id
-      sent = Fanfold.now
-      @leased_after ||= sent
       response = @session.poll(held.map(&:lease), @stopping_since ? @session.pace(stopping_for) : @session.interval)
       return unless response
 
@@ -100,14 +99,8 @@ module Fanfold
       draining = -> { @quiet }
       @lock.synchronize do
         response["cancel"].each { |lease| @held[lease]&.stop(reason) }
-        response["tasks"].each do |task|
-          attempt = @held[task["lease"]] = Attempt.new(task, @session.id, draining)
-          attempt.leased_after = @leased_after
-          @waiting << attempt
-        end
+        response["tasks"].each { |task| @waiting << (@held[task["lease"]] = Attempt.new(task, @session.id, draining)) }
       end
-      # While inputs are being downloaded, the cluster may already lease the next tasks.
-      @leased_after = response["tasks"].empty? ? Fanfold.now : sent
     end
 
     def watch
@@ -185,8 +178,21 @@ module Fanfold
         attempt.stop(:shutdown) unless attempt.at_most_once?
         release(attempt) unless keeps_lease?(attempt)
       end
+      await_reports
+    end
+
+    # The work of finished handlers is done, so this waits for as long as their uploads advance. Those
+    # renew the lease.
+    def await_reports
+      uploads = @uploader.advancing?
+      Fanfold.log("the shutdown waits for uploads: the grace period of its supervisor must cover them") if uploads
       deadline = Fanfold.now + RELEASE_WAIT
-      sleep 0.02 until all_reported? || Fanfold.now > deadline
+      until all_reported? || Fanfold.now > deadline
+        raise @failure if @failure
+
+        deadline = Fanfold.now + RELEASE_WAIT if @uploader.advancing?
+        sleep 0.02
+      end
     end
 
     # An attempt that keeps its lease counts too once its handler has ended.
