@@ -4,8 +4,6 @@
 #nullable enable
 
 using System;
-using System.Buffers.Binary;
-using System.Buffers.Text;
 using System.Collections;
 using System.Collections.Concurrent;
 using System.Collections.Generic;
@@ -71,7 +69,7 @@ public sealed class FanfoldOptions
     public TimeSpan Lease { get; set; } = TimeSpan.FromSeconds(15);
     /// <summary>
     /// How long a shutdown waits. Jobs are canceled 5 s before its end, but not before half of it.
-    /// Keep it below the host's ShutdownTimeout.
+    /// Keep it below the host's ShutdownTimeout. The uploads of results outlast both.
     /// </summary>
     public TimeSpan Drain { get; set; } = TimeSpan.FromSeconds(25);
     /// <summary>For inputs and results. Without IncludeFields, a tuple would arrive empty.</summary>
@@ -95,6 +93,8 @@ public sealed class FanfoldException(string code, string message, Exception? inn
     internal bool FromProxy => Status is 404 or >= 502 || Code == "HTTP" ||
         (Status != 409 && Code is not ("INVALID" or "UNAUTHENTICATED" or "FORBIDDEN" or "TOO_LARGE" or "INTERNAL"));
     internal int Status { get; init; }
+    // Temporary errors are wrapped when their retries end.
+    internal FanfoldException LastTry => InnerException as FanfoldException ?? this;
     internal bool AfterUnknownTry { get; set; }
 }
 
@@ -120,7 +120,7 @@ public sealed class JobContext(string job, string key, int attempt, IReadOnlyDic
 {
     private readonly CancellationTokenSource source = new();
     private int reason;
-    private ProgressReport? latest, unsent;
+    private ProgressReport? unsent;
 
     public string Job => job;
     public string Key => key;
@@ -155,12 +155,8 @@ public sealed class JobContext(string job, string key, int attempt, IReadOnlyDic
     public void Progress(long done, long total = 0, string? note = null)
     {
         var clipped = note is { Length: > 255 } ? note[..255] : note;
-        latest = new(Math.Max(done, 0), Math.Max(total, 0), clipped);
-        Volatile.Write(ref unsent, latest);
+        Volatile.Write(ref unsent, new(Math.Max(done, 0), Math.Max(total, 0), clipped));
     }
-
-    // Has the latest progress sent again, which restarts a heartbeat timeout.
-    internal void RepeatProgress() => Volatile.Write(ref unsent, latest ?? new(0, 0, null));
 
     internal sealed record ProgressReport(long Done, long Total, string? Note);
 
@@ -619,9 +615,6 @@ internal sealed class ValueCodec(FanfoldOptions options)
 // Sends requests to one node, and moves to the next when that fails. A follower forwards them.
 internal sealed class Connection : IDisposable
 {
-    // A larger report asks first whether it may be sent. Otherwise the worker would read a response 413
-    // only after the upload, for which a shutdown may leave no time.
-    internal const int UsualBodyLimit = 1 << 20;
     private const string JsonType = "application/json";
     // The depth is above the cluster's limit, so that one job's input cannot spoil a whole poll.
     internal static readonly JsonSerializerOptions Wire = new() { PropertyNamingPolicy = JsonNamingPolicy.CamelCase, MaxDepth = 10_100 };
@@ -630,8 +623,6 @@ internal sealed class Connection : IDisposable
     private readonly HttpClient reserved;
     private readonly string[] nodes;
     private readonly bool hasOnlyToken;
-    private readonly Uplink uplink;
-    private volatile bool isExpectRefused; // by a proxy, which then gets large reports unasked
     private int current;
 
     internal Connection(FanfoldOptions options, string? token)
@@ -641,7 +632,6 @@ internal sealed class Connection : IDisposable
         var tls = options.Certificates is { } directory ? ReadCertificates(directory) : new();
         http = NewClient(tls, token);
         reserved = NewClient(tls, token);
-        uplink = new(() => Environment.TickCount64, SendProbeAsync);
         // A repeated first poll finds its session by it.
         reserved.DefaultRequestHeaders.Add("Idempotency-Key", Guid.NewGuid().ToString());
     }
@@ -683,7 +673,7 @@ internal sealed class Connection : IDisposable
 
     internal async Task<JsonElement> SendBodyAsync(
         string path, byte[]? body, TimeSpan retryFor, CancellationToken cancel, bool blocking = false,
-        Func<Task>? beforeRetry = null, bool isResult = false, string? chunkOf = null)
+        Func<Task>? beforeRetry = null, string type = JsonType)
     {
         var began = Environment.TickCount64;
         var unknown = false;
@@ -692,7 +682,7 @@ internal sealed class Connection : IDisposable
             var node = Volatile.Read(ref current);
             try
             {
-                var response = await TryAsync(nodes[node] + path, body, blocking, isResult, chunkOf, cancel);
+                var response = await TryAsync(nodes[node] + path, body, type, blocking, cancel);
                 Reached = true;
                 return response;
             }
@@ -742,34 +732,23 @@ internal sealed class Connection : IDisposable
         return body.ToArray();
     }
 
-    // chunkOf is the namespace of a chunk, whose request has no field for it.
     private async Task<JsonElement> TryAsync(
-        string url, byte[]? body, bool blocking, bool isResult, string? chunkOf, CancellationToken cancel)
+        string url, byte[]? body, string type, bool blocking, CancellationToken cancel)
     {
-        var began = Environment.TickCount64;
-        var size = body?.Length ?? 0;
-        var (allowanceMs, abandoned) = isResult ? uplink.Begin(size) : default;
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancel, abandoned);
-        limit.CancelAfter(Uplink.TimeoutMs(size, allowanceMs));
-        using var probing = allowanceMs > 0 ? uplink.KeepProbing(size) : null;
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        limit.CancelAfter(5000 + (body?.Length ?? 0) / 1000);
         using var request = new HttpRequestMessage(body is null ? HttpMethod.Get : HttpMethod.Post, url);
-        var type = url.EndsWith(ValueStream.Path, StringComparison.Ordinal) ? ValueStream.MediaType : JsonType;
         if (body is not null) request.Content = new ByteArrayContent(body) { Headers = { ContentType = new(type) } };
-        if (isResult && size > UsualBodyLimit && !isExpectRefused) request.Headers.ExpectContinue = true;
-        if (chunkOf is not null) request.Headers.Add("X-Fanfold-Namespace", chunkOf);
         try
         {
             using var response = blocking
                 ? reserved.Send(request, HttpCompletionOption.ResponseHeadersRead, limit.Token)
                 : await http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, limit.Token);
             limit.CancelAfter(60_000); // the body may be large
-            if ((int)response.StatusCode == 417) isExpectRefused = true;
             var bytes = blocking
                 ? ReadBody(response, limit.Token)
                 : await response.Content.ReadAsByteArrayAsync(limit.Token);
-            var responseType = response.Content.Headers.ContentType?.MediaType;
-            if (responseType == ValueStream.MediaType) return Decode(ValueStream.ValueOf(bytes));
-            var isJson = responseType == JsonType;
+            var isJson = response.Content.Headers.ContentType?.MediaType == JsonType;
             var json = Decode(isJson ? bytes : "{}"u8);
             return (int)response.StatusCode switch { 200 when isJson => json, 202 => default, var status => throw ErrorOf(status, json) };
         }
@@ -783,29 +762,6 @@ internal sealed class Connection : IDisposable
         catch (Exception e) when (e is HttpRequestException or IOException or JsonException or OperationCanceledException && !cancel.IsCancellationRequested)
         {
             throw new FanfoldException("OUTCOME_UNKNOWN", $"{url}: {e.GetBaseException().Message}", e);
-        }
-        finally
-        {
-            var wasStopped = cancel.IsCancellationRequested || abandoned.IsCancellationRequested;
-            if (!wasStopped) uplink.Note(size, began, timedOut: limit.IsCancellationRequested);
-        }
-    }
-
-    // Returns whether an empty report with that padding is answered.
-    internal async Task<bool> SendProbeAsync(byte[] padding, TimeSpan timeout)
-    {
-        var url = nodes[Volatile.Read(ref current)] + "/v1/worker/report";
-        using var limit = new CancellationTokenSource(timeout);
-        using var body = new ByteArrayContent([.. padding, .. """{"reports":[]}"""u8]);
-        body.Headers.ContentType = new(JsonType);
-        try
-        {
-            using var response = await http.PostAsync(url, body, limit.Token);
-            return response.IsSuccessStatusCode;
-        }
-        catch (Exception e) when (e is HttpRequestException or OperationCanceledException or ObjectDisposedException)
-        {
-            return false;
         }
     }
 
@@ -884,407 +840,287 @@ internal sealed class RetryPace
     }
 }
 
-// What a worker has learned about the time that its large requests need. The timeout of a try is short,
-// so that a frozen node holds up no result. But on a slow uplink, or one that many uploads share, every
-// try of a large request would time out. So once such requests have done nothing else for a while, they
-// get more time, for as long as they need it.
-//
-// Such a stall can also mean that requests are being lost. A long try would then miss the route's recovery,
-// and its job could time out and run again. So only a probe can grant that time: a padded request that
-// changes nothing must get a late answer. A long try is abandoned if a probe or another try shows that it
-// should have passed.
-internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>> sendProbe)
+// Limits a worker's unacknowledged bytes to what its link delivers in about a second. So a request meets
+// its usual timeout on any link, and a frozen node is noticed as quickly as ever.
+internal sealed class UploadWindow
 {
-    private const int LargeRequest = 32 << 10;
-    private const int SlowAfterMs = 10_000; // outlasts a failover
-    private const int SlowAfterTimeouts = 8; // a proxy hardly chooses one frozen node so often in a row
-    private const int MaxAllowanceMs = 120_000; // a node waits no longer for the body of a request
-    private const int SlowTryMs = 2000; // a quicker try ends the allowance, and a slower one renews it
-    private const int AllowanceLastsMs = 60_000;
-    private const int Headroom = 4; // an allowance is this many times what a request has needed
-    private const int SlowProbeMs = 3000; // longer than the round trips of a new connection to a distant node
-    private const int ProbeTimeoutMs = 60_000;
-    private const int ProbePauseMs = 5000;
-    private const int ProbeTickMs = 1000; // at which a long try checks whether a probe is due
-    private const int QuickProbeMs = 1000; // its time may be all round trips, so a larger probe tells more
-    private const int ProbeScale = 8; // a probe can stand for a request that is this many times as large
-    private const int LostAfter = 2; // times what the try needs at the speed of a probe
-    // The first size passes a full link soon, and the last is below the usual body limit.
-    private static readonly int[] ProbeSizes = [LargeRequest, 128 << 10, 512 << 10];
-    private readonly Lock guard = new();
-    private long timeouts; // in a row
-    private long stalledSince; // when the first of them began
-    private int stalledSize;
-    private int allowanceMs; // 0 unless a probe has granted it
-    private long slowUntil = long.MinValue;
-    private long nextProbe = long.MinValue; // in a stall
-    private long probeSent = long.MinValue; // the latest one during a long try
-    private (long Began, long Took, int Size) latestProbe = (long.MinValue, 0, 0); // that was answered
-    private CancellationTokenSource longTries = new();
+    private const int Min = 4 << 10, Max = 8 << 20, MaxPiece = 768 << 10;
+    private int maxPiece = MaxPiece; // what a proxy's body limit admits
 
-    private bool IsStalled => timeouts >= SlowAfterTimeouts;
+    internal int Size { get; private set; } = 32 << 10;
 
-    internal static int TimeoutMs(int size, int allowanceMs) => Math.Max(5000, allowanceMs) + size / 1000;
+    internal int PieceOf(int left) => Math.Min(left, Math.Min(Size, maxPiece));
 
-    // Returns the least timeout for a new try, and a token that can end the try sooner.
-    internal (int AllowanceMs, CancellationToken Abandoned) Begin(int size)
+    // Handles the acknowledgment of a piece that was sent with load bytes in flight. A speed of 1 is as quick
+    // as necessary. The window at most doubles in a round trip. If most of it was unused, the piece says
+    // nothing about a larger one.
+    internal void Adjust(int piece, int load, double speed)
     {
-        lock (guard)
+        if (speed < 0.5) Size = Math.Max((int)(speed * Size), Min);
+        else if (speed > 1 && 2 * load >= Size) Size = Math.Min(Size + (int)(Math.Min(speed - 1, 1) * piece), Max);
+    }
+
+    // Handles a piece that got no answer. The next one goes to another address, and perhaps another proxy.
+    internal void Shrink(int piece)
+    {
+        Size = Math.Clamp(piece / 2, Min, Size);
+        maxPiece = MaxPiece;
+    }
+
+    // Handles a piece that a proxy has found too large. Returns whether the next will be smaller.
+    internal bool LowerMaxPiece(int piece)
+    {
+        maxPiece = Math.Clamp(piece / 2, Min, maxPiece);
+        return maxPiece < piece;
+    }
+}
+
+// A large result, until its report is answered. The uploader's lock guards it.
+internal sealed class Upload(string session, string lease, byte[] json, Action<Exception> warn)
+{
+    internal string Session => session;
+    internal string Lease => lease;
+    internal byte[] Json => json;
+    internal Action<Exception> Warn => warn;
+    // Gets the report once no more pieces are needed.
+    internal TaskCompletionSource<object> Report { get; set; } = null!;
+    internal string Id { get; set; } = "";
+    internal int Offset { get; set; }
+    internal int Failures { get; set; } // in a row
+    internal long AnnounceAt { get; set; }
+    internal bool InFlight { get; set; }
+    internal bool Revoked { get; set; }
+}
+
+internal sealed record Success(string Lease, JsonElement Result);
+internal sealed record Uploaded(string Lease, JsonElement Blob);
+
+// A large result in a report would start over after each timeout. So it goes ahead in pieces, and the report
+// only refers to it. The leader is told that the handler has finished, and then waits for as long as pieces
+// arrive (docs/internals/sessions.md). renew gets the session and the sending time of each answered piece.
+internal sealed class Uploader(
+    Connection nodes, string space, Func<long> leaseMs, Action<string, long> renew, CancellationToken ended)
+{
+    // A result of up to Small bytes always travels in its report, and one above Large never does. Those in
+    // between do if they fit into the window.
+    internal const int Small = 1 << 10, Large = 32 << 10;
+    private const int MaxPieces = 32; // in flight, because each needs a connection
+    private const int FinishedAfterMs = 100; // quicker uploads cost no log entry
+    private const int FinishedEveryMs = 1000; // a failover can lose that message unnoticed
+    private const int FinishedRetryMs = 500;
+    private const int TickMs = 50;
+    private const int RejectionPauseMs = 2000;
+    private const int WarnAfterMs = 5000; // outlasts a failover
+    private const int StallLeases = 4; // the leader has the same limit
+    private readonly Lock guard = new();
+    private readonly UploadWindow window = new();
+    private readonly OrderedDictionary<string, Upload> uploads = []; // by lease, oldest first
+    private readonly Dictionary<string, int> inline = []; // sizes above Small in unanswered reports, by lease
+    private int inlineBytes, pieces, sending;
+    private long advanced, toldToWait;
+
+    private sealed record Piece(string Path, int Offset, int Bytes, int Load)
+    {
+        internal bool Released { get; set; }
+    }
+
+    private static long Now => Environment.TickCount64;
+
+    // Whether a shutdown has uploads to wait for.
+    internal bool IsAdvancing
+    {
+        get
         {
-            var applies = size >= LargeRequest && allowanceMs > 0 && clock() <= slowUntil;
-            return applies ? (allowanceMs, longTries.Token) : default;
+            lock (guard) return uploads.Count > 0 && Now - Math.Max(advanced, toldToWait) < StallLeases * leaseMs();
         }
     }
 
-    // Probes the link during a long try, and ends the allowance if the try is lost, until the timer is disposed.
-    internal Timer KeepProbing(int size)
+    // Returns whether a result of that size may travel in its report, and counts it until Forget.
+    internal bool Admit(string lease, int bytes)
     {
-        var began = clock();
-        var deadline = long.MaxValue;
-        void Tick(object? state)
+        if (bytes <= Small) return true;
+        lock (guard)
         {
-            _ = ProbeIfDueAsync(size);
+            if (bytes > Large || inlineBytes + bytes > window.Size) return false;
+            inline[lease] = bytes;
+            inlineBytes += bytes;
+            return true;
+        }
+    }
+
+    // Uploads from the beginning, also after the leader has lost the result. Returns the report to send.
+    internal Task<object> SendAsync(Upload upload, bool isRevoked)
+    {
+        lock (guard)
+        {
+            if (inline.Remove(upload.Lease, out var bytes)) inlineBytes -= bytes;
+            if (uploads.Count == 0) advanced = Now;
+            if (uploads.TryAdd(upload.Lease, upload)) upload.AnnounceAt = Now + FinishedAfterMs;
+            upload.Report = new(TaskCreationOptions.RunContinuationsAsynchronously);
+            upload.Id = RandomNumberGenerator.GetHexString(32, lowercase: true);
+            upload.Offset = 0;
+            if (isRevoked || upload.Revoked) Revoke(upload);
+            FillWindow();
+            return upload.Report.Task;
+        }
+    }
+
+    // Is called when an attempt's report has been answered.
+    internal void Forget(string lease)
+    {
+        lock (guard)
+        {
+            if (inline.Remove(lease, out var bytes)) inlineBytes -= bytes;
+            uploads.Remove(lease);
+        }
+    }
+
+    // Tells the leader of finished handlers, until the worker ends.
+    internal async Task RunAsync()
+    {
+        while (!ended.IsCancellationRequested)
+        {
+            await Task.Delay(TickMs);
+            Upload[] all;
+            lock (guard) all = uploads.Values.Any(upload => upload.AnnounceAt <= Now) ? [.. uploads.Values] : [];
+            foreach (var some in all.GroupBy(upload => upload.Session)) await AnnounceAsync(some.Key, [.. some]);
+        }
+    }
+
+    // Only this response tells of a revocation for certain. A poll also cancels an attempt at its timeout.
+    private async Task AnnounceAsync(string session, List<Upload> some)
+    {
+        var leases = some.ConvertAll(upload => upload.Lease);
+        try
+        {
+            var request = new { session, Namespace = space, running = leases, finished = leases };
+            var response = await nodes.SendAsync("/v1/worker/heartbeat", request, TimeSpan.Zero, ended);
+            var canceled = Connection.Member(response, "cancel")?.Deserialize<HashSet<string>>()
+                ?? throw Connection.NotFromNode();
             lock (guard)
             {
-                deadline = Math.Min(deadline, DeadlineOf(size, began));
-                if (clock() >= Math.Max(deadline, began + TimeoutMs(size, allowanceMs: 0))) EndAllowance();
+                foreach (var upload in some) upload.AnnounceAt = Now + FinishedEveryMs;
+                some.FindAll(upload => canceled.Contains(upload.Lease)).ForEach(Revoke);
+                FillWindow();
             }
         }
-        return new(Tick, null, ProbeTickMs, ProbeTickMs);
-    }
-
-    // Returns when a try ends unless it is lost. Only a probe that began after the try can tell.
-    private long DeadlineOf(int size, long tryBegan)
-    {
-        var (began, took, probeSize) = latestProbe;
-        return began > tryBegan ? began + LostAfter * took * size / probeSize : long.MaxValue;
-    }
-
-    // An earlier probe may still be waiting, because it can be lost with the try.
-    private async Task ProbeIfDueAsync(int trySize)
-    {
-        lock (guard)
+        catch (Exception e)
         {
-            if (clock() < probeSent + latestProbe.Took + ProbePauseMs) return; // slow probes must not pile up
-            probeSent = clock();
-        }
-        foreach (var size in ProbeSizes)
-        {
-            var took = await ProbeAsync(size);
-            if (took is null or >= QuickProbeMs || size * ProbeScale >= trySize) return;
+            var code = (e as FanfoldException)?.LastTry.Code;
+            lock (guard)
+            {
+                if (SaysToWait(code)) toldToWait = Now;
+                if (code == "STALE") some.ForEach(Revoke);
+                if (code == "INVALID") some.ForEach(ReportWhole);
+                FillWindow();
+            }
+            await Task.Delay(FinishedRetryMs);
         }
     }
 
-    // Records that a try has just ended.
-    internal void Note(int size, long began, bool timedOut)
+    private static bool SaysToWait(string? code) => code is "NO_LEADER" or "NOT_LEADER" or "OVERLOADED";
+
+    // A node of 0.9 has no uploads. Its 404 looks like a proxy's, but only it rejects the field finished.
+    private void ReportWhole(Upload upload)
     {
-        if (size < LargeRequest && !timedOut) return;
-        lock (guard)
+        if (upload.Report.Task.IsCompleted) return;
+        uploads.Remove(upload.Lease);
+        upload.Report.SetResult(new Success(upload.Lease, Connection.Decode(upload.Json)));
+    }
+
+    private static void Revoke(Upload upload)
+    {
+        upload.Revoked = true;
+        upload.Report.TrySetResult(new { upload.Lease, release = true, leaseLost = true });
+    }
+
+    // The oldest upload comes first: side by side, all would finish late. It needs the lock.
+    private void FillWindow()
+    {
+        foreach (var upload in uploads.Values)
         {
-            if (size < LargeRequest) timeouts = 0; // so a node is to blame, and not the link
-            else if (timedOut) NoteTimeout(size, began);
-            else NoteAnswer(size, began);
+            if (upload.InFlight || upload.Report.Task.IsCompleted) continue;
+            var bytes = window.PieceOf(upload.Json.Length - upload.Offset);
+            if (sending + bytes > window.Size || pieces == MaxPieces || ended.IsCancellationRequested) return;
+            upload.InFlight = true;
+            pieces++;
+            sending += bytes;
+            var path = $"/v1/worker/upload?session={Uri.EscapeDataString(upload.Session)}&id={upload.Id}" +
+                $"&namespace={Uri.EscapeDataString(space)}&size={upload.Json.Length}&offset={upload.Offset}";
+            var piece = new Piece(path, upload.Offset, bytes, sending + inlineBytes);
+            _ = Task.Run(() => SendPieceAsync(upload, piece));
         }
     }
 
-    private void NoteTimeout(int size, long began)
+    private void Release(Piece piece)
     {
-        if (timeouts == 0) (stalledSince, stalledSize) = (began, size);
-        timeouts++;
-        var age = clock() - stalledSince;
-        var wasSlow = began < slowUntil;
-        allowanceMs = wasSlow && allowanceMs > 0 ? (int)Math.Clamp(age, allowanceMs, MaxAllowanceMs) : 0;
-        if (wasSlow || (IsStalled && age >= SlowAfterMs)) slowUntil = clock() + AllowanceLastsMs;
-        if (IsStalled && allowanceMs == 0 && clock() >= nextProbe) _ = ProbeStallAsync(stalledSize);
+        if (piece.Released) return;
+        piece.Released = true;
+        pieces--;
+        sending -= piece.Bytes;
     }
 
-    // Sends ever larger probes, until one is late or as large as the stalled request.
-    private async Task ProbeStallAsync(int largest)
+    private async Task SendPieceAsync(Upload upload, Piece piece)
     {
-        nextProbe = clock() + ProbeTimeoutMs;
-        foreach (var size in ProbeSizes.Select(size => Math.Min(size, largest)).Distinct())
+        try
         {
-            if (await ProbeAsync(size) is not { } took) break;
-            if (took < SlowProbeMs) continue;
-            Grant(size, took);
-            break;
+            var sent = Now;
+            var data = upload.Json[piece.Offset..(piece.Offset + piece.Bytes)];
+            var response = await nodes.SendBodyAsync(
+                piece.Path, data, TimeSpan.Zero, ended, type: "application/octet-stream");
+            lock (guard) Acknowledge(upload, piece, response, sent);
         }
-        lock (guard) nextProbe = clock() + ProbePauseMs;
-    }
-
-    // Returns the duration of one probe, or null if no node has answered it.
-    private async Task<long?> ProbeAsync(int size)
-    {
-        var padding = Random.Shared.GetItems(" \t\r\n"u8, size); // a tunnel would compress spaces
-        var began = clock();
-        if (!await sendProbe(padding, TimeSpan.FromMilliseconds(ProbeTimeoutMs))) return null;
-        var took = clock() - began;
-        lock (guard)
+        catch (Exception e) when (!ended.IsCancellationRequested)
         {
-            if (began >= latestProbe.Began) latestProbe = (began, took, size);
+            int pauseMs;
+            lock (guard) pauseMs = LearnFrom((e as FanfoldException)?.LastTry, upload, piece);
+            if (Now - Volatile.Read(ref advanced) >= WarnAfterMs) upload.Warn(e);
+            await Task.Delay(pauseMs);
         }
-        return took;
-    }
-
-    private void Grant(int probeSize, long took)
-    {
-        lock (guard)
+        finally
         {
-            // Meanwhile, the stall may have ended, or a node may have turned out to be its cause.
-            if (IsStalled) Allow(Project(probeSize, took), MaxAllowanceMs);
+            lock (guard)
+            {
+                Release(piece);
+                upload.InFlight = false;
+                FillWindow();
+            }
         }
     }
 
-    private void NoteAnswer(int size, long began)
+    private void Acknowledge(Upload upload, Piece piece, JsonElement response, long sent)
     {
-        var took = clock() - began;
-        var projected = Project(size, took);
-        if (projected < SlowTryMs) EndAllowance();
-        else if (timeouts > 0 && size < stalledSize / 2) return; // it says little about much larger requests
-        else if (took > SlowTryMs && began < slowUntil) Allow(projected, allowanceMs);
-        timeouts = 0;
+        var offset = Connection.Member(response, "offset")?.GetInt32() ?? -1;
+        var blob = Connection.Member(response, "blob");
+        if (offset < 0 || (blob is null && offset >= upload.Json.Length)) throw Connection.NotFromNode();
+        advanced = Now;
+        window.Adjust(piece.Bytes, piece.Load, speed: Math.Min(1000, leaseMs() / 5.0) / Math.Max(advanced - sent, 1));
+        renew(upload.Session, sent);
+        upload.Failures = 0;
+        upload.Offset = offset;
+        if (blob is not null) upload.Report.TrySetResult(new Uploaded(upload.Lease, blob.Value));
     }
 
-    // Returns what the stalled request would have taken at the speed of another one.
-    private long Project(int size, long took) => took * Math.Max(stalledSize / size, 1);
-
-    private void Allow(long neededMs, int mostMs)
+    // Returns the pause before the next try. Even a final rejection is repeated, because the work is done and
+    // a proxy may be repaired. The leader ends that wait.
+    private int LearnFrom(FanfoldException? error, Upload upload, Piece piece)
     {
-        allowanceMs = (int)Math.Min(mostMs, Math.Max(Headroom * neededMs, SlowAfterMs));
-        slowUntil = clock() + AllowanceLastsMs;
-    }
-
-    private void EndAllowance()
-    {
-        if (slowUntil == long.MinValue) return;
-        slowUntil = long.MinValue;
-        _ = longTries.CancelAsync(); // their continuations must not run under the lock
-        longTries = new();
-    }
-}
-
-// The encoding of ReadValue, a streaming call of the Connect protocol. Each message follows a byte of flags
-// and its length.
-internal static class ValueStream
-{
-    internal const string Path = "/fanfold.v1.Fanfold/ReadValue";
-    internal const string MediaType = "application/connect+json";
-    private const int PrefixBytes = 5;
-
-    internal static byte[] Request(object fields)
-    {
-        var message = Connection.Encode(fields);
-        var prefix = new byte[PrefixBytes];
-        BinaryPrimitives.WriteInt32BigEndian(prefix.AsSpan(1), message.Length);
-        return [.. prefix, .. message];
-    }
-
-    // Returns the JSON of the value. After an error in the stream, it is incomplete.
-    internal static byte[] ValueOf(ReadOnlySpan<byte> response)
-    {
-        List<byte> value = [];
-        while (response.Length >= PrefixBytes)
+        if (error is { Status: 413 } && window.LowerMaxPiece(piece.Bytes)) return 0;
+        if (error is { Transient: true })
         {
-            var length = BinaryPrimitives.ReadUInt32BigEndian(response[1..]);
-            var end = (int)Math.Min(PrefixBytes + (long)length, response.Length);
-            var message = Connection.Decode(response[PrefixBytes..end]);
-            value.AddRange(Connection.Member(message, "data")?.GetBytesFromBase64() ?? []);
-            response = response[end..];
+            if (SaysToWait(error.Code)) toldToWait = Now;
+            else window.Shrink(piece.Bytes);
+            return Math.Min(TickMs * ++upload.Failures, RejectionPauseMs);
         }
-        return [.. value];
-    }
-}
-
-// The requests that report a result in chunks, through the full API. That needs the fields of the lease,
-// whose encoding is in cluster/internal/httpapi/lease.go.
-internal sealed class ChunkedReport(string session, string space, byte[] lease, byte[] result)
-{
-    private const int ChunkBytes = 256 << 10;
-    private const int MaxResultBytes = 64 << 20;
-    private const int LeaseBytes = 40;
-    private const string Service = "/fanfold.v1.Fanfold/";
-    private readonly byte[] blob = RandomNumberGenerator.GetBytes(16);
-    private readonly List<byte[]> sums = []; // of the chunks that are stored
-    private bool repeated;
-
-    // Whether chunks could deliver the result.
-    internal static bool Fit(string lease, JsonElement result) =>
-        JsonMarshal.GetRawUtf8Value(result).Length is > ChunkBytes and <= MaxResultBytes &&
-        Base64Url.IsValid(lease, out var length) && length == LeaseBytes;
-
-    internal static int StepOf(byte[] lease) => BinaryPrimitives.ReadInt32BigEndian(lease.AsSpan(16));
-
-    // Makes the next request, and returns whether the report is answered. After an error, the next call
-    // repeats the request.
-    internal async Task<bool> AdvanceAsync(Func<string, byte[], Task<JsonElement>> send)
-    {
-        var offset = sums.Count * ChunkBytes;
-        if (offset >= result.Length) return IsAnswered(await send(Service + "SendWork", EncodeReport()));
-        var data = result[offset..Math.Min(offset + ChunkBytes, result.Length)];
-        var request = Connection.Encode(new { blob, index = sums.Count, data, result = true });
-        var response = await send(Service + "PutChunk", request);
-        if (Connection.Member(response, "index") is null) throw Connection.NotFromNode();
-        sums.Add(SHA256.HashData(data));
-        return false;
-    }
-
-    private byte[] EncodeReport()
-    {
-        var step = StepOf(lease);
-        var shard = BinaryPrimitives.ReadUInt64BigEndian(lease.AsSpan(20));
-        var index = BinaryPrimitives.ReadUInt64BigEndian(lease.AsSpan(28));
-        var pos = BinaryPrimitives.ReadUInt32BigEndian(lease.AsSpan(36));
-        var sha256 = SHA256.HashData([.. sums.SelectMany(sum => sum)]);
-        var report = new
-        {
-            fence = new { index, pos },
-            task = new { job = lease[..16], step, shard },
-            result = new { blob = new { id = blob, size = result.Length, sha256 } },
-        };
-        return Connection.Encode(new { session, Namespace = space, work = new { reports = new[] { report } } });
-    }
-
-    private bool IsAnswered(JsonElement response)
-    {
-        if (Connection.Member(response, "acks") is not { ValueKind: JsonValueKind.Array } acks)
-        {
-            throw Connection.NotFromNode();
-        }
-        var ack = acks.EnumerateArray().FirstOrDefault();
-        var code = Connection.Member(ack, "code")?.ToString() ?? "";
-        var accepted = Connection.Member(ack, "accepted") is { ValueKind: JsonValueKind.True };
-        if (accepted || code is "STALE" or "CANCELED") return true;
-        if (code == "NOT_FOUND" && !repeated) // the cluster keeps chunks for an hour
-        {
-            repeated = true;
-            sums.Clear();
-        }
-        throw new FanfoldException(code, Connection.Member(ack, "message")?.ToString() ?? code);
+        Release(piece); // a proxy may reject only this result
+        FillWindow();
+        return RejectionPauseMs;
     }
 }
 
 // The outcome of a request with reports. There is no error if a node has answered, even that the
 // session has ended, or if the worker has ended.
-internal readonly record struct Posted(bool Accepted, int Bytes, Exception? Error);
-
-// Decides whether a report is too large for every route to the cluster. One response 413 does not
-// show that, because a proxy's backends can have different limits. But most proxies have one limit.
-// Repeats then only occupy the link and a slot, and a proxy may block a client that causes many errors.
-// So all reports share a few repeats.
-//
-// A report that passes after one of at most its size was rejected shows that the limits do differ. Up to
-// its size, repeats are then called checks, and continue until so many fail that the limit must have been
-// lowered.
-internal sealed class BodyLimit
-{
-    private const int SharedRepeats = 3;
-    private const int PeriodMs = 60_000;
-    private const int WindowMs = 1000; // for shared repeats, from a report's first try
-    private const int SharedChecks = 11;
-    private const int CheckWaitMs = 5000; // for the checks of other reports, which an outage can hold up
-    private const int CheckWaitStepMs = 10;
-    private const int MaxTries = 24;
-    private const int PauseMs = 200; // before a report gives up, it waits to see whether others pass
-    private readonly Lock guard = new();
-    private readonly List<int> failedChecks = []; // sizes; they start over when a report as large as one passes
-    private int smallestRejected = int.MaxValue;
-    private int largestPassed; // of the reports that show that the limits differ
-    private int repeatsLeft, checksRunning;
-    private long refillAt = long.MinValue;
-
-    internal static bool IsExceeded(Exception? error) => error is FanfoldException { Status: 413 };
-
-    // Repeats the upload of a report, and returns its last error. That is an error 413 only if the
-    // report counts as too large. An earlier outcome stands for the first try.
-    internal async Task<Exception?> UploadAsync(JobContext job, Posted? earlier, Func<Task<Posted>> upload)
-    {
-        var began = Environment.TickCount64;
-        var isCheck = false;
-        for (var tries = 1; ; tries++)
-        {
-            var (_, bytes, error) = (tries == 1 ? earlier : null) ?? await upload();
-            if (error is null) Passed(bytes, tries);
-            if (isCheck) EndCheck(bytes, error);
-            var lowered = isCheck && !HasPassed(bytes);
-            if (!IsExceeded(error) || lowered || !await AwaitRepeatAsync(job, bytes, tries, began)) return error;
-            isCheck = HasPassed(bytes);
-            if (isCheck && !await AwaitCheckAsync(bytes)) return error;
-        }
-    }
-
-    // Begins a check, unless those of other reports show first that the limit was lowered.
-    private async Task<bool> AwaitCheckAsync(int bytes)
-    {
-        var deadline = Environment.TickCount64 + CheckWaitMs;
-        while (HasPassed(bytes))
-        {
-            lock (guard)
-            {
-                if (checksRunning + failedChecks.Count < SharedChecks || Environment.TickCount64 > deadline)
-                {
-                    checksRunning++;
-                    return true;
-                }
-            }
-            await Task.Delay(CheckWaitStepMs);
-        }
-        return false;
-    }
-
-    private void EndCheck(int bytes, Exception? error)
-    {
-        lock (guard)
-        {
-            checksRunning--;
-            if (IsExceeded(error)) failedChecks.Add(bytes);
-            if (failedChecks.Count < SharedChecks) return;
-            largestPassed = 0;
-            failedChecks.Clear();
-        }
-    }
-
-    private void Passed(int bytes, int tries)
-    {
-        lock (guard)
-        {
-            if (bytes >= smallestRejected) largestPassed = Math.Max(largestPassed, bytes);
-            if (failedChecks.Exists(failed => failed <= bytes)) failedChecks.Clear();
-            if (tries > 1) repeatsLeft = SharedRepeats; // the limits do differ
-        }
-    }
-
-    // Returns whether a report that was rejected this often gets another try.
-    private async Task<bool> AwaitRepeatAsync(JobContext job, int bytes, int tries, long began)
-    {
-        lock (guard) smallestRejected = Math.Min(smallestRejected, bytes);
-        if (tries >= MaxTries)
-        {
-            lock (guard) largestPassed = 0; // the limit has been lowered
-            return false;
-        }
-        var quick = Environment.TickCount64 - began < WindowMs;
-        if (HasPassed(bytes)) return quick || job.Stopped == StopReason.None;
-        if (quick && TakeRepeat()) return true;
-        await Task.Delay(PauseMs);
-        return HasPassed(bytes) || (quick && TakeRepeat());
-    }
-
-    private bool HasPassed(int bytes) => bytes <= Volatile.Read(ref largestPassed);
-
-    private bool TakeRepeat()
-    {
-        lock (guard)
-        {
-            if (Environment.TickCount64 > refillAt)
-            {
-                repeatsLeft = SharedRepeats;
-                refillAt = Environment.TickCount64 + PeriodMs;
-            }
-            repeatsLeft--;
-            return repeatsLeft >= 0;
-        }
-    }
-}
+internal readonly record struct Posted(bool Accepted, Exception? Error);
 
 internal sealed record Handler(
     string Name, string Queue, Func<IServiceProvider, ValueCodec, JsonElement, JobContext, Task<byte[]>> Run);
@@ -1301,15 +1137,13 @@ internal sealed class Worker(
         string Lease, string Task, JsonElement Input, string Job, string Key, int Attempt, long TimeoutMs,
         bool Exclusive, bool AtMostOnce, Dictionary<string, string>? Headers);
     private sealed record Polled(string Session, Assignment[] Tasks, string[] Cancel);
-    private sealed record Success(string Lease, JsonElement Result);
     private sealed record Failure(string Lease, Dictionary<string, object?> Error);
     private sealed record Running(Assignment Task, JobContext Context, long Deadline, string Session)
     {
-        // The earliest time at which its lease, and so its hard timeout, may have begun.
-        internal long LeasedAfter { get; init; }
         // The cluster also tells a worker to stop an attempt at its timeout, but then still accepts a result.
         internal bool IsRevoked => Context.Stopped == StopReason.Canceled && Now < Deadline - ClockLagMs;
         internal int Retries { get; set; } // of its report
+        internal bool IsUploadLost { get; set; } // by the leader, as the answer to its latest report says
         // It is set by the handler's end or by the shutdown, whichever comes first.
         internal TaskCompletionSource<object> Report { get; } = new();
         // A release would start a second copy of an exclusive job, and fail an at-most-once job.
@@ -1328,21 +1162,11 @@ internal sealed class Worker(
     // After an empty request was rejected, no content is blamed for this long. No further one is sent
     // either, so that the report gets the turn of each backend.
     private const int UnreliableMs = 5000;
-    // Chunks are not tried for this long after they were refused, because a proxy may block a client that
-    // causes many errors.
-    private const int ChunksRefusedMs = 60_000;
-    // The cluster repeats a task that is not reported 10 s after its timeout, so its job must fail sooner.
-    private const int OvertimeMs = 7000;
-    private const int AfterDrainMs = 500; // likewise; the rest of LeaveTimeout is for the failures
-    private const int FailureMs = 1500; // likewise before a hard timeout, but at most half of the time left
     private const int ClockLagMs = 1000; // a timeout begins a little earlier for the cluster
-    private const int GraphPauseMs = 1000;
-    private const int ChunkConfirmations = 6; // it leaves time to find that the link is slow
     private const int MaxNamedJobs = 20;
     private const int LogIntervalMs = 30_000; // of a failure that lasts
     private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan QuietRetries = TimeSpan.FromSeconds(15); // a failover is shorter
-    private static readonly TimeSpan BriefRetries = TimeSpan.FromSeconds(2);
     private static readonly Lock PoolSize = new();
 
     private readonly Dictionary<string, Handler> handlers = registered.ToDictionary(handler => handler.Name);
@@ -1350,23 +1174,34 @@ internal sealed class Worker(
     private readonly ValueCodec values = new(options);
     private readonly ConcurrentDictionary<string, Running> held = new(); // by lease, until the report is answered
     private readonly RetryPace pace = new();
-    private readonly BodyLimit bodyLimit = new();
-    private readonly CancellationTokenSource drainEnding = new();
-    private readonly SemaphoreSlim chunkTurn = new(1), graphTurn = new(1);
-    private long chunksRefusedUntil;
     private readonly CancellationTokenSource ended = new();
     private volatile string? session;
     private long leaseUntil, nextReportWarning, unreliableUntil, stoppingSince = long.MaxValue;
     private (string Code, long Time)? loggedFailure;
     private long? outageSince;
-    private long leasedAfter = Now; // for the tasks of the next poll
+    private Uploader uploader = null!; // from the start on
 
     private static long Now => Environment.TickCount64;
     private long StoppingFor => Now - Volatile.Read(ref stoppingSince);
-    private bool AreChunksRefused => Now < Volatile.Read(ref chunksRefusedUntil);
     private bool IsUnreliable => Now < Volatile.Read(ref unreliableUntil);
     private long LeaseMs => options.Lease > TimeSpan.Zero ? Connection.Millis(options.Lease) : DefaultLeaseMs;
     private int HeartbeatMs => (int)Math.Min(2000, LeaseMs / 6); // the lease must outlast two polls
+
+    public override Task StartAsync(CancellationToken cancellationToken)
+    {
+        uploader = new(nodes, options.Namespace, () => LeaseMs, Renew, ended.Token);
+        return base.StartAsync(cancellationToken);
+    }
+
+    // At the host's ShutdownTimeout, the process would end, and the jobs of unfinished uploads would run again.
+    public override async Task StopAsync(CancellationToken cancellationToken)
+    {
+        await base.StopAsync(cancellationToken);
+        while (ExecuteTask is { IsCompleted: false } && uploader.IsAdvancing)
+        {
+            await Task.Delay(20, CancellationToken.None);
+        }
+    }
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
@@ -1376,6 +1211,7 @@ internal sealed class Worker(
         using var watch = new Timer(_ => Watch(), null, 50, 50);
         var raised = options.WorkerCount > 0 && AddPoolThreads(options.WorkerCount);
         _ = SendProgressAsync();
+        _ = uploader.RunAsync();
         await OnOwnThread(PollUntilDrained);
         if (raised) AddPoolThreads(-options.WorkerCount);
 
@@ -1481,20 +1317,25 @@ internal sealed class Worker(
             logger.LogWarning("The worker has lost its lease of {Lease}, so its jobs may run again", options.Lease);
         }
         session = polled.Session;
-        Volatile.Write(ref leaseUntil, sent + LeaseMs);
+        Renew(polled.Session, sent);
         var reason = opened ? StopReason.Lost : StopReason.Canceled;
         foreach (var lease in polled.Cancel) held.GetValueOrDefault(lease)?.Context.Stop(reason);
         foreach (var task in polled.Tasks) Start(polled.Session, task);
-        // While inputs are being downloaded, the cluster may already lease the next tasks.
-        leasedAfter = polled.Tasks.Length == 0 ? Now : sent;
         if (StoppingFor >= 0 && (opened || polled.Tasks.Length > 0)) nodes.Send(HeartbeatPath, Heartbeat("drain"));
+    }
+
+    // Is called when a node has answered a request of that session.
+    private void Renew(string of, long sent)
+    {
+        var until = sent + LeaseMs;
+        if (of == session && until > Volatile.Read(ref leaseUntil)) Volatile.Write(ref leaseUntil, until);
     }
 
     private void Start(string of, Assignment task)
     {
         var context = new JobContext(task.Job, task.Key, task.Attempt, task.Headers ?? []);
         var deadline = task.TimeoutMs > 0 ? Now + task.TimeoutMs : long.MaxValue;
-        var running = new Running(task, context, deadline, of) { LeasedAfter = leasedAfter };
+        var running = new Running(task, context, deadline, of);
         held[task.Lease] = running;
         _ = ReportAsync(running);
         _ = OnOwnThread(() => _ = RunAsync(running));
@@ -1550,26 +1391,54 @@ internal sealed class Worker(
         }
     }
 
-    // A job whose report is dropped runs again, so this waits for a proxy that rejects everything.
     private async Task ReportAsync(Running of)
     {
         var report = await of.Report.Task;
-        while (await ExamineAsync(of, report) is ({ } error, var blamed))
+        if (report is Success success) await DeliverResultAsync(of, success);
+        else await DeliverAsync(of, report);
+        uploader.Forget(of.Task.Lease);
+        held.TryRemove(of.Task.Lease, out _);
+    }
+
+    private async Task DeliverResultAsync(Running of, Success success)
+    {
+        var bytes = JsonMarshal.GetRawUtf8Value(success.Result).Length;
+        var mayUpload = bytes > Uploader.Small;
+        if (uploader.Admit(success.Lease, bytes) && await DeliverAsync(of, success, mayUpload)) return;
+        var json = JsonMarshal.GetRawUtf8Value(success.Result).ToArray();
+        var upload = new Upload(of.Session, success.Lease, json, why => WarnOfUnsentReport(of.Task, why));
+        object report;
+        do
         {
+            report = await uploader.SendAsync(upload, of.IsRevoked);
+            await DeliverAsync(of, report);
+        }
+        while (report is Uploaded && of.IsUploadLost);
+        if (report is Uploaded or Success) return;
+        logger.LogWarning("The upload of job {Job} ends, because its attempt was canceled or has failed", of.Task.Job);
+    }
+
+    // A job whose report is dropped runs again, so this waits for a proxy that rejects everything. With
+    // mayUpload, it returns false instead if the report is too large.
+    private async Task<bool> DeliverAsync(Running of, object report, bool mayUpload = false)
+    {
+        while (await PostAsync(of, [report]) is { Error: { } first })
+        {
+            if (mayUpload && first is FanfoldException { Status: 413 }) return false;
+            if (await ConfirmAsync(of, report, first) is not ({ } error, var blamed)) break;
             if (blamed && await ReplaceAsync(of, report, error)) break;
             WarnOfUnsentReport(of.Task, error);
             await Task.Delay(Random.Shared.Next(250, 750)); // not in step with the polls
             await pace.WaitAsync(of.Retries++, default);
         }
-        held.TryRemove(of.Task.Lease, out _);
+        return true;
     }
 
-    // Sends a report. If that is rejected, it returns the error, and whether its size or content is to blame.
-    private async Task<(Exception? Error, bool Blamed)> ExamineAsync(Running of, object report)
+    // Returns the last error of a rejected report, and whether its size or content is to blame.
+    private async Task<(Exception? Error, bool Blamed)> ConfirmAsync(Running of, object report, Exception? error)
     {
         var job = of.Context;
-        var error = await UploadAsync(of, report);
-        if (error is not FanfoldException || BodyLimit.IsExceeded(error)) return (error, true);
+        if (error is not FanfoldException) return (error, true);
         if (!IsSuspect(job, error) || IsUnreliable) return (error, false);
         for (var i = 0; i < Confirmations; i++)
         {
@@ -1580,165 +1449,9 @@ internal sealed class Worker(
         for (var i = 0; i < Confirmations && IsSuspect(job, error); i++)
         {
             await Task.Delay(ConfirmationPauseMs);
-            (_, _, error) = await PostAsync(of, [report]);
+            (_, error) = await PostAsync(of, [report]);
         }
         return (error, IsSuspect(job, error) && !IsUnreliable);
-    }
-
-    // Returns the last error of a report.
-    private async Task<Exception?> UploadAsync(Running of, object report)
-    {
-        Posted? first = null;
-        if (report is Success success && !AreChunksRefused && ChunkedReport.Fit(success.Lease, success.Result))
-        {
-            first = await PostWholeAsync(of, success);
-            var error = first.Value.Error;
-            if (!BodyLimit.IsExceeded(error) && !await IsIgnoredAsync(of, first.Value)) return error;
-            if (await DeliverInChunksAsync(of, success)) return null;
-            if (!AreChunksRefused) return error; // otherwise, another backend may accept the whole report
-        }
-        return await bodyLimit.UploadAsync(of.Context, first, () => PostAsync(of, [report]));
-    }
-
-    // Posts a large result. If a proxy seems to ignore it, chunks need the time, so it gets only one more try.
-    // That try passes if just one node was frozen.
-    private async Task<Posted> PostWholeAsync(Running of, Success success)
-    {
-        var began = Now;
-        var posted = await PostAsync(of, [success], BriefRetries);
-        var left = QuietRetries - TimeSpan.FromMilliseconds(Now - began);
-        if (posted.Error is not FanfoldException { Transient: true } || left <= TimeSpan.Zero) return posted;
-        var isIgnored = await IsIgnoredAsync(of, posted);
-        return await PostAsync(of, [success], isIgnored ? TimeSpan.Zero : left);
-    }
-
-    // Whether a proxy leaves a report unanswered for its size. In an outage, an empty one fails too,
-    // unless it is retried until the outage is over.
-    private async Task<bool> IsIgnoredAsync(Running of, Posted posted) =>
-        posted is { Bytes: > Connection.UsualBodyLimit, Error: FanfoldException failed } &&
-        LastTryOf(failed).Status == 0 &&
-        await PostAsync(of, [], retryFor: TimeSpan.Zero) is { Error: null };
-
-    private static FanfoldException LastTryOf(FanfoldException e) => e.InnerException as FanfoldException ?? e;
-
-    // Delivers a large result whose report a proxy has rejected or left unanswered, and returns whether a
-    // node has answered. Such results take turns, so that their retries do not add up to exceed a proxy's
-    // rate limit.
-    private async Task<bool> DeliverInChunksAsync(Running of, Success success)
-    {
-        if (of.IsRevoked) return false;
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(ended.Token, drainEnding.Token);
-        var left = Math.Max(of.Deadline - Now, -OvertimeMs);
-        if (left < int.MaxValue - OvertimeMs) limit.CancelAfter((int)left + OvertimeMs);
-        var lease = Base64Url.DecodeFromChars(success.Lease);
-        var watching = WatchHardTimeoutAsync(of, ChunkedReport.StepOf(lease), limit);
-        // The handler has ended, so it does not hang.
-        using var heartbeats = new Timer(_ => of.Context.RepeatProgress(), null, 0, 250);
-        try
-        {
-            await chunkTurn.WaitAsync(limit.Token);
-            try
-            {
-                var result = JsonMarshal.GetRawUtf8Value(success.Result).ToArray();
-                var chunked = new ChunkedReport(of.Session, options.Namespace, lease, result);
-                return !AreChunksRefused && await SendChunksAsync(of, chunked, limit.Token);
-            }
-            finally
-            {
-                chunkTurn.Release();
-            }
-        }
-        catch (OperationCanceledException)
-        {
-            return false;
-        }
-        finally
-        {
-            await limit.CancelAsync();
-            await watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
-
-    // Cancels the chunks before a hard timeout, which only the job's graph tells.
-    private async Task WatchHardTimeoutAsync(Running of, int step, CancellationTokenSource chunks)
-    {
-        var graph = await ReadGraphAsync(of.Task.Job, chunks.Token);
-        if (Connection.Member(graph, "steps") is not { } steps) return;
-        if (Connection.Member(steps[step], "options") is not { } ofStep) return;
-        if (Connection.Member(ofStep, "hard_timeout_ms") is not { } timeout) return;
-        var left = Math.Clamp(of.LeasedAfter + timeout.GetInt64() - Now, 0, int.MaxValue);
-        await Task.Delay((int)(left - Math.Min(left / 2, FailureMs)), chunks.Token);
-        await chunks.CancelAsync();
-    }
-
-    // Tries until it is canceled. In an outage, only one result at a time repeats the request.
-    private async Task<JsonElement> ReadGraphAsync(string job, CancellationToken cancel)
-    {
-        if (await RequestGraphAsync(job, cancel) is { } first) return first;
-        await graphTurn.WaitAsync(cancel);
-        try
-        {
-            while (true)
-            {
-                if (await RequestGraphAsync(job, cancel) is { } graph) return graph;
-                await Task.Delay(GraphPauseMs, cancel);
-            }
-        }
-        finally
-        {
-            graphTurn.Release();
-        }
-    }
-
-    private async Task<JsonElement?> RequestGraphAsync(string id, CancellationToken cancel)
-    {
-        var request = ValueStream.Request(new { id, options.Namespace, graph = true });
-        try
-        {
-            return await nodes.SendBodyAsync(ValueStream.Path, request, TimeSpan.Zero, cancel);
-        }
-        catch (FanfoldException)
-        {
-            return null;
-        }
-    }
-
-    // An error is final if it comes several times both before and after an empty report has passed.
-    private async Task<bool> SendChunksAsync(Running of, ChunkedReport chunked, CancellationToken cancel)
-    {
-        Task<JsonElement> Send(string path, byte[] body) =>
-            nodes.SendBodyAsync(path, body, TimeSpan.Zero, cancel, isResult: true, chunkOf: options.Namespace);
-        for (var failures = 0; !of.IsRevoked;)
-        {
-            try
-            {
-                if (await chunked.AdvanceAsync(Send)) return true;
-                failures = 0;
-            }
-            catch (FanfoldException thrown)
-            {
-                var e = LastTryOf(thrown);
-                if (e is { Code: "STALE", FromProxy: false }) return true;
-                // An empty report does not get the cluster's own errors.
-                var isOutage = e.Code is "NO_LEADER" or "NOT_LEADER" or "OVERLOADED" ||
-                    (failures == ChunkConfirmations && await PostAsync(of, []) is { Error: not null });
-                failures = isOutage ? 0 : failures + 1;
-                if (BodyLimit.IsExceeded(e) || failures == 2 * ChunkConfirmations)
-                {
-                    if (e.Status != 0) Volatile.Write(ref chunksRefusedUntil, Now + ChunksRefusedMs);
-                    logger.LogWarning(
-                        "The result of job {Job} cannot be sent in chunks either: {Reason}", of.Task.Job, e.Message);
-                    return false;
-                }
-                if (isOutage) WarnOfUnsentReport(of.Task, e);
-                await Task.Delay(ConfirmationPauseMs, cancel);
-                await pace.WaitAsync(of.Retries++, cancel);
-            }
-        }
-        logger.LogWarning(
-            "Job {Job} was canceled or has timed out during the upload of its result; " +
-            "after a timeout, it may run again", of.Task.Job);
-        return false;
     }
 
     // With these statuses, a proxy may object to the content of one report, or may reject all for a moment.
@@ -1747,7 +1460,7 @@ internal sealed class Worker(
     private static bool IsSuspect(JobContext job, Exception? error) => error switch
     {
         FanfoldException { Status: 200 } => job.Stopped != StopReason.None,
-        FanfoldException { Transient: false } e => e.Status is 400 or 403 or 406 || !e.FromProxy,
+        FanfoldException { Transient: false } e => e.Status is 400 or 403 or 406 or 413 || !e.FromProxy,
         _ => false,
     };
 
@@ -1755,8 +1468,8 @@ internal sealed class Worker(
     // has a result or a permanent error is not repeated.
     private async Task<bool> ReplaceAsync(Running of, object report, Exception why)
     {
-        var permanent = report is Success || (report is Failure failure && failure.Error["permanent"] is true);
-        var (accepted, _, error) = await PostAsync(of, [Unreported(of.Task, why, permanent)]);
+        var permanent = report is Success or Uploaded || (report is Failure failure && failure.Error["permanent"] is true);
+        var (accepted, error) = await PostAsync(of, [Unreported(of.Task, why, permanent)]);
         if (accepted)
         {
             logger.LogWarning(
@@ -1766,26 +1479,28 @@ internal sealed class Worker(
         return error is null;
     }
 
-    private async Task<Posted> PostAsync(Running of, object[] reports, TimeSpan? retryFor = null)
+    private async Task<Posted> PostAsync(Running of, object[] reports)
     {
-        byte[] body = [];
+        of.IsUploadLost = false;
         try
         {
-            body = Connection.Encode(new { session = of.Session, options.Namespace, reports });
+            var body = Connection.Encode(new { session = of.Session, options.Namespace, reports });
             var response = await nodes.SendBodyAsync(
-                "/v1/worker/report", body, retryFor ?? QuietRetries, ended.Token,
-                beforeRetry: () => pace.WaitAsync(of.Retries++, ended.Token), isResult: true);
+                "/v1/worker/report", body, QuietRetries, ended.Token,
+                beforeRetry: () => pace.WaitAsync(of.Retries++, ended.Token));
             if (Connection.Member(response, "rejected") is not { ValueKind: JsonValueKind.Array } rejected)
             {
-                return new(false, body.Length, Connection.NotFromNode());
+                return new(false, Connection.NotFromNode());
             }
             pace.Passed();
-            return new(rejected.GetArrayLength() == 0, body.Length, null);
+            var code = Connection.Member(rejected.EnumerateArray().FirstOrDefault(), "code");
+            of.IsUploadLost = code?.ToString() == "NOT_FOUND";
+            return new(rejected.GetArrayLength() == 0, null);
         }
         catch (Exception e)
         {
             var isOver = ended.IsCancellationRequested || e is FanfoldException { Code: "STALE" };
-            return new(false, body.Length, isOver ? null : e);
+            return new(false, isOver ? null : e);
         }
     }
 
@@ -1859,7 +1574,6 @@ internal sealed class Worker(
     {
         if (Interlocked.CompareExchange(ref stoppingSince, Now, long.MaxValue) != long.MaxValue) return;
         _ = TellAsync("drain");
-        drainEnding.CancelAfter((int)Math.Clamp(Connection.Millis(options.Drain) + AfterDrainMs, 0, int.MaxValue));
     }
 
     private async Task ReleaseUnfinishedAsync()
@@ -1871,7 +1585,16 @@ internal sealed class Worker(
         }
         var deadline = Now + LeaveTimeout.TotalMilliseconds;
         var ready = () => held.Values.Where(one => one.Report.Task.IsCompleted);
-        while (ready().Any() && Now < deadline) await Task.Delay(20);
+        if (uploader.IsAdvancing)
+        {
+            logger.LogWarning("The shutdown waits for uploads: the grace period of its supervisor must cover them");
+        }
+        while (ready().Any() && Now < deadline)
+        {
+            // The work of finished handlers is done, and their uploads renew the lease.
+            if (uploader.IsAdvancing) deadline = Now + LeaveTimeout.TotalMilliseconds;
+            await Task.Delay(20);
+        }
         var unreported = ready().Select(one => one.Task.Job).ToList();
         if (unreported.Count == 0) return;
         logger.LogWarning(

@@ -6,7 +6,7 @@ using System.Runtime.CompilerServices;
 using System.Text.Json;
 using Fanfold;
 
-var tests = new[] { typeof(ValueTests), typeof(ClientTests), typeof(WorkerTests) }
+var tests = new[] { typeof(ValueTests), typeof(ClientTests), typeof(WorkerTests), typeof(UploadTests) }
     .SelectMany(group => group.GetMethods(BindingFlags.Public | BindingFlags.Static))
     .Where(test => args.Length == 0 || args.Contains(test.Name))
     .ToList();
@@ -57,6 +57,7 @@ internal sealed class App : IAsyncDisposable, ILoggerProvider, ILogger
         Handle(type, (input, _) => Task.FromResult(run(input)));
 
     internal Task StartAsync() => Built.StartAsync();
+    internal Task StopAsync() => Built.StopAsync();
     internal Task<JsonElement> OnJob(string method, string id) => Jobs.CallAsync(method, new { id });
 
     internal Task<JsonElement> OnSchedule(string method, string name) => Jobs.CallAsync(method, new { name });
