@@ -34,7 +34,7 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           job: ci ${{ matrix.steps }}
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         if: contains(matrix.steps, 'smoke')
         with:
           path: ~/.cache/fanfold # the binaries of earlier releases

@@ -27,7 +27,7 @@ jobs:
           - bugbank applications
           - cgo race dependencies arm release install
           - tables mapreduce streaming
-          - python conformance dotnet bullmq sidekiq openapi peers
+          - python conformance dotnet bullmq sidekiq ruby rails openapi peers
           - proxies deploy dashboard agent shop ledger
           - requests queues keys functions
           - faults restored simulation operator unfixed procedures secret membership

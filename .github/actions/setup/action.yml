@@ -11,7 +11,7 @@ runs:
       with:
         go-version: "1.27.x"
         cache: false # its one key would keep only what the quickest job has compiled
-    - uses: actions/cache@v4
+    - uses: actions/cache@v5
       with:
         path: |
           ~/.cache/go-build
@@ -20,7 +20,7 @@ runs:
     - uses: actions/setup-node@v5
       with:
         node-version: "26" # the oldest that the TypeScript SDK supports
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
     - run: sudo apt-get update -qq
