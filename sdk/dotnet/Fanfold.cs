@@ -1468,7 +1468,8 @@ internal sealed class Worker(
     // has a result or a permanent error is not repeated.
     private async Task<bool> ReplaceAsync(Running of, object report, Exception why)
     {
-        var permanent = report is Success or Uploaded || (report is Failure failure && failure.Error["permanent"] is true);
+        var permanent = report is Success or Uploaded ||
+            (report is Failure failure && failure.Error["permanent"] is true);
         var (accepted, error) = await PostAsync(of, [Unreported(of.Task, why, permanent)]);
         if (accepted)
         {
