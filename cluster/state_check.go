@@ -143,7 +143,8 @@ func (n *Node) checkAfterRestart(ctx context.Context) {
 	if !known {
 		return
 	}
-	if poll := n.pollVoters(ctx, fsm.HashResult{Index: index, Hash: hash}); poll.majority != "" && poll.majority != hash {
+	poll := n.pollVoters(ctx, fsm.HashResult{Index: index, Hash: hash})
+	if poll.majority != "" && poll.majority != hash {
 		n.markDiverged(index, poll.different)
 	}
 }

@@ -98,7 +98,9 @@ func (b *progressBoard) stalled(sess *session, now, gap time.Duration, held bool
 			continue
 		}
 		delete(b.finished, f)
-		c := &fsmpb.TimeOutTask{Session: sess.id, Fence: f.Proto(), Task: a.task.Proto(), StalledMs: limit.Milliseconds()}
+		c := &fsmpb.TimeOutTask{
+			Session: sess.id, Fence: f.Proto(), Task: a.task.Proto(), StalledMs: limit.Milliseconds(),
+		}
 		cmds = append(cmds, &fsmpb.Command{Kind: &fsmpb.Command_TimeOutTask{TimeOutTask: c}})
 	}
 	return cmds

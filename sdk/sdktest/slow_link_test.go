@@ -205,7 +205,9 @@ func TestSlowLink_AFinishedTaskRunsOnce(t *testing.T) {
 		"many medium results":   {results: 60, size: 20 << 10, rate: 20_000, option: hard},
 		"a failover":            {results: 2, size: 1 << 20, rate: 40_000, option: hard, disturb: failover},
 		"a step":                {results: 2, size: 300 << 10, rate: modem, option: hard, function: true},
-		"a step and a deploy":   {results: 1, size: 500 << 10, rate: modem, option: hard, function: true, disturb: deploy},
+		"a step and a deploy": {
+			results: 1, size: 500 << 10, rate: modem, option: hard, function: true, disturb: deploy,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -214,7 +216,9 @@ func TestSlowLink_AFinishedTaskRunsOnce(t *testing.T) {
 					runs.Add(1)
 					return strings.Repeat("x", test.size), nil
 				}
-				task := sdk.NewTask("large", func(ctx context.Context, _ int) (string, error) { return work(ctx) }, test.option)
+				task := sdk.NewTask("large", func(ctx context.Context, _ int) (string, error) {
+					return work(ctx)
+				}, test.option)
 				want := test.size
 				if test.function {
 					want = 1
@@ -307,7 +311,8 @@ func TestSlowLink_TheStepAfterAnUploadHasItsTimeout(t *testing.T) {
 		if err == nil {
 			_, err = job.Await(t.Context())
 		}
-		if took := time.Since(began); err == nil || !strings.Contains(err.Error(), "its timeout") || took < 15*time.Second {
+		took := time.Since(began)
+		if err == nil || !strings.Contains(err.Error(), "its timeout") || took < 15*time.Second {
 			t.Errorf("after %v, the job has the error %v, want the timeout of its second step", took, err)
 		}
 	})

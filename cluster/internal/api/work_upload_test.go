@@ -52,7 +52,8 @@ func TestUpload_AssemblesPiecesThatOverlapOrLeaveGaps(t *testing.T) {
 				have = max(have, to)
 			}
 			if res.Offset != have || (res.Blob != nil) != (have == size) {
-				t.Fatalf("size %d: after the bytes %d to %d, the response is %+v, want the offset %d", size, from, to, res, have)
+				t.Fatalf("size %d: after the bytes %d to %d, the response is %+v, want the offset %d",
+					size, from, to, res, have)
 			}
 		}
 		w.plainOK("/v1/worker/report", `{"session":%q,"reports":[{"lease":%q,"blob":%s}]}`, session, lease, res.Blob)
@@ -67,7 +68,8 @@ func TestUpload_AReportOfALostValueKeepsItsLease(t *testing.T) {
 	lease := w.poll(session).Tasks[0].Lease
 	postPiece(t, w.leader.url, fmt.Sprintf("session=%s&id=%032x&size=2", session, 0), "4")
 	const incomplete = `{"id":"AAAAAAAAAAAAAAAAAAAAAA==","size":2}`
-	res := w.plainOK("/v1/worker/report", `{"session":%q,"reports":[{"lease":%q,"blob":%s}]}`, session, lease, incomplete)
+	res := w.plainOK("/v1/worker/report", `{"session":%q,"reports":[{"lease":%q,"blob":%s}]}`,
+		session, lease, incomplete)
 	if got := fmt.Sprint(res.Rejected); got != "[{NOT_FOUND}]" {
 		t.Errorf("rejected %s, want NOT_FOUND", got)
 	}
@@ -88,7 +90,10 @@ func TestUpload_RejectsWhatIsNoPiece(t *testing.T) {
 		{query: valid + "&size=1", data: "12", want: http.StatusBadRequest},
 		{query: valid + "&size=5&offset=18446744073709551615", data: "12", want: http.StatusBadRequest},
 		{query: valid + "&size=99999999", data: "1", want: http.StatusRequestEntityTooLarge},
-		{query: valid + "&size=9999999", data: strings.Repeat("1", wire.MaxPiece+1), want: http.StatusRequestEntityTooLarge},
+		{
+			query: valid + "&size=9999999", data: strings.Repeat("1", wire.MaxPiece+1),
+			want: http.StatusRequestEntityTooLarge,
+		},
 		{query: fmt.Sprintf("session=1&id=%032x&size=1", 0), data: "1", want: http.StatusConflict},
 	} {
 		if status, _ := postPiece(t, w.leader.url, test.query, test.data); status != test.want {

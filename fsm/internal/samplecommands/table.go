@@ -281,6 +281,8 @@ var Table = []Row{
 	{NotModeled: noExistingJob, Golden: &fsmpb.SetWebhook{CreateOnly: true, ExpectedRevision: "r"}},
 	{NotModeled: noExistingJob, Golden: &fsmpb.SetNamespace{CreateOnly: true, ExpectedRevision: "r"}},
 	{Golden: &fsmpb.SendSignal{Job: id, Wait: 1}},
-	{NotModeled: "it changes only timeouts", Golden: &fsmpb.MarkFinished{Session: 9, Fence: fence, Task: task, Sequence: 2}},
+	{NotModeled: "it changes only timeouts", Golden: &fsmpb.MarkFinished{
+		Session: 9, Fence: fence, Task: task, Sequence: 2,
+	}},
 	{Golden: &fsmpb.TimeOutTask{Session: 9, Fence: fence, Task: task, StalledMs: 60_000}},
 }

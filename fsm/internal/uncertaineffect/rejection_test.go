@@ -21,7 +21,7 @@ func TestRejects_KnowsTheWorkersOwnErrors(t *testing.T) {
 			"the command's output is not valid UTF-8", "the command's output is not valid JSON",
 			"the command wrote more than ",
 		},
-		"sdk/upload.go": {"%w: the value has "},
+		"sdk/internal/worker/outcome.go": {"%w: the value has "},
 	} {
 		source, err := os.ReadFile("../../../" + file)
 		if err != nil {

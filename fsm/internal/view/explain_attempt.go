@@ -76,7 +76,8 @@ func (x *explainer) runningReason(tk *job.Task) Reason {
 			r.Text = fmt.Sprintf("attempt %d was prefetched by worker %s, and waits there for a free slot", tk.Attempts+1, r.Worker)
 		}
 		if l.Finished {
-			r.Text = fmt.Sprintf("attempt %d has finished, and worker %s is uploading its result", tk.Attempts+1, r.Worker)
+			r.Text = fmt.Sprintf("attempt %d has finished, and worker %s is uploading its result",
+				tk.Attempts+1, r.Worker)
 		}
 	}
 	if s.Away {

@@ -40,7 +40,9 @@ func (q *reportQueue) upload(f fence, r *apiv1.Report) {
 		docs:     [][]byte{r.GetResult().GetInline()},
 		deliver: func(refs []*apiv1.Value) {
 			outcome := &apiv1.Report_Result{Result: refs[0]}
-			q.enqueue(f, &apiv1.Report{Fence: r.Fence, Task: r.Task, Outcome: outcome, Replies: r.Replies, Begun: r.Begun})
+			q.enqueue(f, &apiv1.Report{
+				Fence: r.Fence, Task: r.Task, Outcome: outcome, Replies: r.Replies, Begun: r.Begun,
+			})
 		},
 		giveUp: func() { q.enqueue(f, lostLease(r.Fence, r.Task)) },
 	})

@@ -280,7 +280,8 @@ func (up *uploader) recover(u *upload, p *piece, base string, err error) {
 	stalled := time.Since(up.advanced)
 	s.mu.Unlock()
 	if stalled >= transferWarnAfter && s.client.IsTransferWarningDue() {
-		s.log.Warn("the upload of a result keeps failing, and is retried", "job", jobOfTask(u.finished.Task), "error", v.Err)
+		s.log.Warn("the upload of a result keeps failing, and is retried",
+			"job", jobOfTask(u.finished.Task), "error", v.Err)
 	}
 	if v.Final {
 		v.After = rejectionPause

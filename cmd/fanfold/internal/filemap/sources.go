@@ -136,7 +136,8 @@ func (c *Config) read(s Source, skipEmpty bool) (rows [][]string, err error) {
 			}
 		}
 		if slices.ContainsFunc(row, func(v string) bool { return strings.Contains(v, "\x00") }) {
-			return nil, exit.With(exit.Usage, "add -0 to read the output of find -print0, or --encoding utf-16le for UTF-16", errors.New("the input contains a NUL byte"))
+			const hint = "add -0 to read the output of find -print0, or --encoding utf-16le for UTF-16"
+			return nil, exit.With(exit.Usage, hint, errors.New("the input contains a NUL byte"))
 		}
 		rows = append(rows, row)
 	}

@@ -106,8 +106,10 @@ func (c *Config) selectFiles(w *resume.Watch) (_ shipment, err error) {
 		case named+info.Size() <= maxNamedBytes:
 			named += info.Size()
 		default:
-			problem := fmt.Errorf("%s cannot be shipped, because the files that the commands name exceed %d MiB", output.OneLine(path), maxNamedBytes>>20)
-			hint := "add --file " + output.OneLine(path) + " to ship it anyway, or give an absolute path that the workers have"
+			problem := fmt.Errorf("%s cannot be shipped, because the files that the commands name exceed %d MiB",
+				output.OneLine(path), maxNamedBytes>>20)
+			hint := "add --file " + output.OneLine(path) +
+				" to ship it anyway, or give an absolute path that the workers have"
 			return nil, exit.With(exit.Usage, hint, problem)
 		}
 		if err := files.add(path, path); err != nil {
