@@ -9,6 +9,7 @@ the cluster cannot build lists.
 from __future__ import annotations
 
 import inspect
+import sys
 import types
 import typing
 from collections.abc import Callable, Mapping, Sequence
@@ -29,11 +30,20 @@ _JSON_TYPES = (type(None), bool, int, float, str, list, dict)
 _VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 
 
+def _signature_of(function: Callable[..., Any]) -> inspect.Signature:
+    """A hint may name a class that is defined later, or imported only for the type checker."""
+    if sys.version_info >= (3, 14):
+        import annotationlib
+
+        return inspect.signature(function, annotation_format=annotationlib.Format.FORWARDREF)
+    return inspect.signature(function)
+
+
 class Parameters:
     """The parameters of a task's function, without the first `skip`, which the worker supplies."""
 
     def __init__(self, task: str, function: Callable[..., Any], skip: int = 0) -> None:
-        signature = inspect.signature(function)
+        signature = _signature_of(function)
         given = list(signature.parameters.values())
         leading = [p for p in given if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
         if len(leading) < skip and all(p.kind is not p.VAR_POSITIONAL for p in given):

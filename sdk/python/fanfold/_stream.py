@@ -122,6 +122,7 @@ class Stream:
             f"Content-Type: application/connect+json\r\n{lines}Transfer-Encoding: chunked\r\n\r\n"
         ).encode()
         self._answer: Any = None
+        self._response: http.client.HTTPResponse | None = None  # also one that has failed
 
     def send(self, message: dict[str, Any]) -> None:
         data = envelope(json.dumps(message).encode())
@@ -142,7 +143,7 @@ class Stream:
         """The next message. Refused: the node closed the stream, and says why. Lost: it has ended otherwise."""
         try:
             if self._answer is None:  # it comes with the first message
-                answer = http.client.HTTPResponse(cast(socket.socket, self._io), method="POST")
+                answer = self._response = http.client.HTTPResponse(cast(socket.socket, self._io), method="POST")
                 answer.begin()
                 if answer.status != 200:
                     after = answer.getheader("Retry-After") or ""
@@ -183,4 +184,6 @@ class Stream:
 
     def close(self) -> None:
         self._io.hang_up()
+        if self._response is not None:  # its finalizer would flush a closed stream, and print a traceback
+            self._response.close()
         self._io.close()
