@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import base64
 import time
 from typing import Any
 
 from ._context import StopSignal
+from ._values import id_text
 
 Fence = tuple[int, int]
 
@@ -15,6 +17,10 @@ _LINE_OVERHEAD = 24
 
 def fence_of(f: dict[str, Any]) -> Fence:
     return int(f.get("index", 0)), int(f.get("pos", 0))
+
+
+def job_of(report: dict[str, Any]) -> str:
+    return id_text(int.from_bytes(base64.b64decode(report["task"]["job"]), "big"))
 
 
 def place_of(assignment: dict[str, Any]) -> dict[str, Any]:
@@ -38,6 +44,7 @@ class Attempt:
         self.received = now
         self.started: float | None = None  # None while it waits for a slot
         self.reported = False
+        self.revoked = False  # the leader would reject its result
         self.gone = False  # the lease is lost, so there is nothing to report
         timeout = (int(message.get("timeoutMs", 0)) or int(message.get("hardTimeoutMs", 0))) / 1000
         self.deadline = now + timeout if timeout else None

@@ -8,13 +8,10 @@ import threading
 import time
 from typing import Protocol
 
-from ._background_upload import BackgroundUpload
 from ._errors import Error
-from ._patient import PatientRequests, start
 from ._polling import Polling
 from ._proxy_pause import ProxyPause
 from ._session import Message, Session
-from ._slow_upload import SlowUpload
 from ._stream import Stream
 from ._wire import Lost, Nodes, Refused
 
@@ -64,19 +61,11 @@ class Connection(threading.Thread):
         self._proxy_pause = ProxyPause()
         self._warned_alone = False
         self._proxy = ""  # the address of the latest welcomed channel, if that is a proxy
-        self._patient = PatientRequests(nodes)
-        self._slow_upload = SlowUpload(session, self._patient)
-        self._background = BackgroundUpload(session, self._patient)
 
     def run(self) -> None:
-        ended = threading.Event()
-        start(lambda: self._slow_upload.watch(ended))
         try:
             self._reconnect()
         finally:
-            ended.set()
-            with self._session.lock:
-                self._background.end()
             self._replace(None)
 
     def _replace(self, welcomed: Channel | None) -> None:
@@ -146,8 +135,7 @@ class Connection(threading.Thread):
     def _connect(self, node: str, proxied: bool) -> None:
         nodes, now = self._nodes, time.monotonic()
         if proxied and now - nodes.routes.buffered.get(node, -_RETEST_AFTER) < _RETEST_AFTER:
-            polling = Polling(nodes, node, self._session, self._patient, self._background)
-            self._serve(polling, node, proxied)
+            self._serve(Polling(nodes, node, self._session), node, proxied)
             return
         stream = Stream(nodes, node, "Work", proxied, resumes=self._session.id != "0")
         try:
@@ -175,7 +163,7 @@ class Connection(threading.Thread):
             message = channel.receive()
             with session.lock:
                 session.welcome(message.get("welcome", {}), sent)
-                self._adopt(channel, node)
+                self._channel = channel
             self._replace(channel)
             self._proxy = node if proxied else ""
             channel.silence(session.heartbeat + 3.0)
@@ -204,13 +192,6 @@ class Connection(threading.Thread):
             if len(self._unanswered) > _UNANSWERED_MAX:
                 self._unanswered.pop(0).close()
 
-    def _adopt(self, welcomed: Channel, node: str) -> None:
-        self._channel = welcomed
-        polls = isinstance(welcomed, Polling)
-        self._slow_upload.follow(node, polls)
-        if not polls:
-            self._background.end()  # the stream repeats all of it
-
     def _send(self, channel: Channel) -> None:
         session = self._session
         while True:
@@ -221,7 +202,6 @@ class Connection(threading.Thread):
                 if not (message := session.next_message(now)):
                     session.lock.wait(max(0.001, session.next_due() - now))
                     continue
-                self._slow_upload.note_message(message, now)
             try:
                 channel.send(message)
             except (Lost, Refused, Error, ValueError):

@@ -14,10 +14,11 @@ from ._errors import Error
 from ._failure_log import FailureLog
 from ._lane import HOLD, Lane
 from ._outbox import Outbox
-from ._outcome import RELEASE, UNSTARTED, Outcome, plain_failure
+from ._outcome import LEASE_LOST, RELEASE, UNSTARTED, Outcome, plain_failure
 from ._pool import Events, Pool
 from ._sent_by_name import complete_assignment
 from ._task import Task
+from ._uploads import SMALL
 from ._values import millis
 
 _log = logging.getLogger("fanfold")
@@ -71,10 +72,13 @@ class Dispatcher:
         if self.outbox.revoke(fence_of(fence), cause):
             self.lock.notify_all()
         a = self.attempts.get(fence_of(fence))
-        if a and (a.started is None or not let_finish):
+        if a is None:
+            return
+        a.revoked = True
+        if a.started is None or not let_finish:
             a.gone |= cause == "lost"
             self.stop(a, cause)
-        elif a and not a.spared:
+        elif not a.spared:
             a.spared = True
             self.on_spared(a)
 
@@ -184,6 +188,8 @@ class Dispatcher:
             outcome = {"unstarted": True} | outcome
         elif "release" in outcome and a.stop.cause == "lost":
             outcome = {"lease_lost": True} | outcome
+        elif a.revoked and len(outcome.get("result", b"")) > SMALL:
+            outcome = LEASE_LOST  # its upload would be in vain
         due = time.monotonic() + delay
         if not self.outbox.unsent or due < self.reports_due:
             self.reports_due = due

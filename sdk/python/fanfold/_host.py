@@ -15,7 +15,6 @@ from ._errors import Error, OverBudget, Unavailable, has_subcode
 from ._expiry import visible
 from ._outcome import PROCESS_DIED
 from ._values import base
-from ._wire import on_retry
 
 # Passes ("progress", done, total, note) or ("log", level, text) to the worker's stream.
 Emit = Callable[[tuple[Any, ...]], None]
@@ -40,7 +39,6 @@ def routed(call: Callable[[], T], timeout: float) -> T:
                 raise
             if time.monotonic() > give_up:
                 raise Unavailable(str(e)) from e
-            on_retry.get()(e)
         time.sleep(_ROUTE_PAUSE)
 
 

@@ -1,4 +1,4 @@
-"""The outcomes of an attempt, as they appear in a Report."""
+"""The outcomes of an attempt, as they appear in a Report. A result is still its JSON."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from ._values import clip, document
 Outcome = dict[str, Any]
 
 RELEASE: Outcome = {"release": True}
+LEASE_LOST: Outcome = {"release": True, "lease_lost": True}  # the function has run
 UNSTARTED: Outcome = {"release": True, "lease_lost": False}  # the function was not called
 PROCESS_DIED = "fanfold.ProcessDied"
 DIRECTIVES = (Permanent, Discard, RetryAfter, Snooze)

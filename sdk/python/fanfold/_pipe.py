@@ -1,4 +1,4 @@
-"""Messages between the worker and its own processes. They hold only JSON's types and tuples."""
+"""Messages between the worker and its own processes. They hold JSON's types, tuples and bytes."""
 
 from __future__ import annotations
 

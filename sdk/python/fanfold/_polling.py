@@ -3,27 +3,19 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 import http.client
 import json
 import socket
 import time
 
-from ._background_upload import BackgroundUpload
-from ._patient import PatientRequests
 from ._session import Message, Session
+from ._uploads import LARGE
 from ._wire import TRY_TIMEOUT, Lost, Nodes, Refused
 
 _WAIT = 2.0  # short, because a request that has reached a frozen node looks the same
 _SHORT_WAIT = 0.25  # after a timeout
 _TRIES = 6
-# A large report gets more tries only against a frozen node, and not in a drain: on a slow link,
-# they would waste most of it.
-_LARGE_TRIES = 3
 _REQUEST_MAX = 900 << 10  # stock proxies accept 1 MiB
-# All reports wait behind a message, and the cluster repeats a task that is not reported 20 s after
-# its timeout.
-_ALLOWANCE_MAX = 15.0
 _BACKEND_DOWN = (502, 503, 504)
 
 
@@ -42,16 +34,8 @@ class Polling:
     A failed request breaks it like a stream, and the next hello repeats whatever was lost.
     """
 
-    def __init__(
-        self,
-        nodes: Nodes,
-        node: str,
-        session: Session,
-        patient: PatientRequests,
-        background: BackgroundUpload,
-    ) -> None:
+    def __init__(self, nodes: Nodes, node: str, session: Session) -> None:
         self._nodes, self._node, self._session = nodes, node, session
-        self._patient, self._background = patient, background
         self._connections: dict[str, http.client.HTTPConnection] = {}  # by method
         # Polls that have timed out. The leader would take their closing for the worker's death.
         self._stalled: list[http.client.HTTPConnection] = []
@@ -64,56 +48,45 @@ class Polling:
             self._hello = message["hello"]
             return
         session = self._session
-        message = self._background.take(message, timed_out=False)
         request = session.request(message)
         logs, reports = message.get("logs", []), message.get("reports", [])
         size = len(json.dumps(request))
         divisible = len(logs) + len(reports) > 1
-        if divisible and (size > _REQUEST_MAX or self._nodes.uplink.is_too_slow_for(size)):
+        has_lines = any(log["lines"] for log in logs)
+        if divisible and size > _REQUEST_MAX:
             self._send_in_parts(message)
             return
-        is_large = bool(self._background.large_reports(message))
-        call = functools.partial(self._send_work, request, is_large)
+        # The link may be too slow for a large message, so its halves are tried next.
+        halves = size > LARGE and (divisible or has_lines)
         try:
-            response = self._nodes.body_limit.confirm(size, call) if reports else call()
+            response = self._send_work(request, 1 if halves else _TRIES)
         except Lost as e:
-            if not is_large or not isinstance(e.__cause__, socket.timeout):
+            if not halves or not isinstance(e.__cause__, socket.timeout):
                 raise
-            self.send(self._background.take(message, timed_out=True))
-            return
         except Refused as e:
-            has_lines = any(log["lines"] for log in logs)
             if e.error._proxy_status != 413 or not (divisible or reports or has_lines):
                 raise
-            if divisible:
-                self._send_in_parts(message)
-            else:
-                self.send(self._reduce(message))
+        else:
+            with session.lock:
+                session.receive(response)
             return
-        with session.lock:
-            session.receive(response)
+        if divisible:
+            self._send_in_parts(message)
+        else:
+            self.send(self._reduce(message))
 
-    def _is_futile(self, large: Message, timeouts: int, began: float) -> bool:
-        """Whether a SendWork request with large reports should get no more short tries."""
-        needs_more = self._nodes.uplink.suspects_node(since=began) and not self._session.is_draining
-        if timeouts >= _LARGE_TRIES and not needs_more:
-            return True
-        with self._session.lock:
-            revoked = self._session.outbox.revoked_among(large["work"]["reports"])
-        return bool(revoked) or self._patient.is_link_full()
-
-    def _send_work(self, request: Message, is_large: bool) -> Message:
+    def _send_work(self, request: Message, tries: int) -> Message:
         """Repeats a request once if a backend is down.
 
         After a new hello, a proxy that takes turns could send it to the same backend every time.
         """
         try:
-            return self._call("SendWork", request, waits=False, is_large=is_large)
+            return self._call("SendWork", request, waits=False, tries=tries)
         except Refused as e:
             # The node may have got the request, and would store its logs twice.
             if e.error._proxy_status not in _BACKEND_DOWN or request["work"].get("logs"):
                 raise
-        return self._call("SendWork", request, waits=False, is_large=is_large)
+        return self._call("SendWork", request, waits=False, tries=tries)
 
     def _send_in_parts(self, message: Message) -> None:
         part = "logs" if message.get("logs") else "reports"  # logs come first
@@ -149,24 +122,21 @@ class Polling:
         self._revoked = lost + [r["fence"] for r in response.get("revokes", [])]
         return response
 
-    def _call(self, method: str, request: Message, waits: bool, is_large: bool = False) -> Message:
+    def _call(self, method: str, request: Message, waits: bool, tries: int = _TRIES) -> Message:
         """Repeats a request that times out: the proxy may send the next one to another node."""
-        began = time.monotonic()
-        for attempt in range(1, _TRIES):
+        for attempt in range(1, tries):
             try:
                 return self._try(method, request, waits, attempt)
             except Lost as e:
-                is_futile = is_large and self._is_futile(request, attempt, began)
-                if is_futile or not isinstance(e.__cause__, socket.timeout):
+                if not isinstance(e.__cause__, socket.timeout):
                     raise
-        return self._try(method, request, waits, _TRIES)
+        return self._try(method, request, waits, tries)
 
     def _try(self, method: str, request: Message, waits: bool, attempt: int) -> Message:
         timeout = self._nodes.try_timeout(attempt)
         if waits:
             wait = _WAIT if timeout == TRY_TIMEOUT else _SHORT_WAIT
             request, timeout = {**request, "wait_ms": int(wait * 1000)}, wait + min(timeout, 2.0)
-        timeout += 2 * self._patient.delay()  # a new connection needs two round trips
         body = json.dumps(request).encode()
         conn = self._connections.get(method)
         if conn is None or conn.sock is None:
@@ -174,12 +144,9 @@ class Polling:
         if self._over:
             raise Lost(EOFError("the channel is closed"), False)
         nodes, polls = self._nodes, method == "PollWork"
-        uploaded = 0 if polls else len(body)
-        allowance = min(nodes.uplink.allowance(uploaded), _ALLOWANCE_MAX)
-        conn.sock.settimeout(max(timeout, allowance))
+        conn.sock.settimeout(timeout)
         try:
-            with nodes.uplink.measure(uploaded):
-                answer = nodes.exchange(conn, self._node, method, body, "json", keep_open=polls)
+            answer = nodes.exchange(conn, self._node, method, body, "json", keep_open=polls)
         except Lost:
             if conn.sock is not None:
                 self._stalled.append(self._connections.pop(method))

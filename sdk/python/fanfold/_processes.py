@@ -67,8 +67,6 @@ class ProcessPool:
 
     def open(self) -> None:
         self._page = mmap.mmap(-1, self._size * STOP.size)
-        self._runner.client.nodes.body_limit.share_with_forks()
-        self._runner.client.nodes.uplink.share_with_forks()
         self._server = ForkServer(
             lambda sock, slot: Child(self._runner, self._page, sock, slot).serve()
         )

@@ -9,7 +9,6 @@ import functools
 import inspect
 import json
 import logging
-import time
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Any
 
@@ -26,13 +25,10 @@ from ._output import flush
 from ._retry import matches
 from ._sent_by_name import complete_failure
 from ._task import Task
-from ._values import INLINE_MAX, document, value_of
-from ._wire import on_retry, uploading_result
+from ._values import document, value_of
 
 _log = logging.getLogger("fanfold")
 _POLICY_TIMEOUT = 2.0
-_UPLOAD_WARN_AFTER = 15.0  # longer than a failover
-_UPLOAD_WARN_EVERY = 60.0
 
 Message = dict[str, Any]
 
@@ -42,27 +38,6 @@ class _Ended(Exception):
 
     def __init__(self, outcome: Outcome) -> None:
         self.outcome = outcome
-
-
-class _UploadWarning:
-    """Warns while the upload of a result keeps failing, since the task would just seem to hang."""
-
-    def __init__(self, job: str) -> None:
-        self._job = job
-        self._due: float | None = None
-
-    def failed(self, error: Error) -> None:
-        now = time.monotonic()
-        if self._due is None:
-            self._due = now + _UPLOAD_WARN_AFTER
-        elif now >= self._due:
-            self._due = now + _UPLOAD_WARN_EVERY
-            _log.warning(  # too many uploads at once make each other time out
-                "still retrying the upload of the result of job %s: %s; "
-                "on a slow link, lower the worker's concurrency",
-                self._job,
-                error,
-            )
 
 
 class Caller:
@@ -98,7 +73,7 @@ class Runner:
                     result = caller.wait(self._await(result, context))
                 doc = _document(result)
             _discard_if_stopped(context)
-            return self._succeeded(doc, context)
+            return {"result": doc}
         except BaseException as e:  # even SystemExit ends the attempt, not the worker
             return self._failed(e, context)
         finally:
@@ -121,13 +96,7 @@ class Runner:
                     hooks.enter_context(hook(context))
                 doc = _document(await self._await(function(value), context))
             _discard_if_stopped(context)
-            if len(doc) <= INLINE_MAX:
-                return self._succeeded(doc, context)
-            upload = asyncio.ensure_future(asyncio.to_thread(self._succeeded, doc, context))
-            while not upload.done():
-                with contextlib.suppress(asyncio.CancelledError):  # the work is finished
-                    await asyncio.shield(upload)
-            return upload.result()
+            return {"result": doc}
         except BaseException as e:
             return await asyncio.to_thread(self._failed, e, context)
         finally:
@@ -173,23 +142,6 @@ class Runner:
             return exact_value_of(doc) if typed else value_of(doc)
         except Invalid as e:
             raise NoEffect(str(e)) from None
-
-    def _succeeded(self, doc: bytes, context: Context) -> Outcome:
-        stop = context._stop
-        warning = _UploadWarning(context.job)
-        token = on_retry.set(warning.failed)
-        uploading = uploading_result.set(lambda: stop.cause != "canceled")
-        try:
-            while True:
-                try:
-                    return {"result": routed(lambda: self.client.upload(doc), self.client.timeout)}
-                except Unavailable as e:
-                    if stop.cause not in ("", "timeout"):
-                        return RELEASE
-                    warning.failed(e)
-        finally:
-            uploading_result.reset(uploading)
-            on_retry.reset(token)
 
     def _failed(self, e: BaseException, context: Context) -> Outcome:
         outcome = self._outcome_of(e, context)

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import logging
-import math
 import secrets
 import time
-from collections.abc import Sequence
 from typing import Any
 
 from ._dispatcher import Dispatcher
-from ._outbox import Entry
 from ._revoke import REVOKED
+from ._uploads import STALL_TTLS, UPLOADS_VERSION
 from ._values import base
 
 _log = logging.getLogger("fanfold")
@@ -33,8 +31,7 @@ class Session:
         self.leaving = False  # say goodbye once all reports are sent
         self.closed = False
         self.outbox = dispatcher.outbox
-        self.heard_at = -math.inf  # of the channel's latest message
-        self.answered_at = -math.inf  # of the latest one that answered a report or heartbeat
+        self.cluster_version = 0  # as far as it is known
         self._work, self._identity, self.ttl = dispatcher, identity, ttl
         self.id = "0"
         self._nonce = secrets.token_bytes(16)
@@ -77,18 +74,15 @@ class Session:
         for fence in lost:
             self._work.revoke(fence, "lost")
 
-    @property
-    def lease_until(self) -> float:
-        return self._work.lease_until
+    def awaits_uploads(self) -> bool:
+        """Whether a shutdown must still wait for the results of functions that have finished."""
+        uploads = self.outbox.uploads
+        stalled = time.monotonic() - max(uploads.advanced, uploads.told_to_wait)
+        return bool(uploads.all) and stalled < STALL_TTLS * self.ttl
 
     def request(self, message: Message) -> Message:
         """The SendWorkRequest for a message."""
         return {"session": self.id, "namespace": self._identity["namespace"], "work": message}
-
-    def request_of(self, entries: list[Entry], earlier_logs: Sequence[Message] = ()) -> Message:
-        reports = [entry.report for entry in entries]
-        final_logs = [entry.log for entry in entries if entry.log]
-        return self.request({"reports": reports, "logs": [*earlier_logs, *final_logs]})
 
     def welcome(self, w: Message, hello_sent: float) -> None:
         work = self._work
@@ -99,12 +93,12 @@ class Session:
         lost = w.get("drop", [])
         if not w.get("resumed"):
             lost = [a.message["fence"] for a in work.attempts.values()]  # of the previous session
+            lost += [upload.place["fence"] for upload in work.outbox.uploads.all.values()]
             self._nonce = secrets.token_bytes(16)
         for fence in lost:
             work.revoke(fence, "lost")
         for lane in work.lanes:  # the last change may have been lost with the previous stream
             lane.changed |= self._prefetched
-        work.outbox.note_welcome()
         self.id = w.get("session", "0")
         # "session" is a secret, and "id" is not.
         _log.info("worker %s is connected, session %s", self.name, w.get("id"))
@@ -114,26 +108,16 @@ class Session:
 
     def receive(self, m: Message) -> bool:
         """Applies a WorkResponse. It returns False if the worker must reconnect."""
-        self.heard_at = time.monotonic()
-        if m.get("heartbeat") or m.get("acks"):
-            self.answered_at = self.heard_at
-        return self.apply(m)
-
-    @property
-    def is_draining(self) -> bool:
-        return self._work.draining
-
-    def apply(self, m: Message) -> bool:
-        """The part of receive that also holds for a response beside the channel."""
         work, now = self._work, time.monotonic()
-        unsent = len(work.outbox.unsent)
+        self.cluster_version = max(self.cluster_version, m.get("clusterVersion", 0))
+        before = len(work.outbox.unsent), work.outbox.uploads.next_due()
         for ack in m.get("acks", ()):
             work.outbox.acknowledge(ack)
         for r in m.get("revokes", ()):
             cause = _CAUSES.get(r.get("cause", ""), "lost")
             let_finish = cause == "canceled" and r.get("reason") == REVOKED
             work.revoke(r["fence"], cause, let_finish)
-        if len(work.outbox.unsent) > unsent:
+        if (len(work.outbox.unsent), work.outbox.uploads.next_due()) != before:
             self.lock.notify_all()
         if m.get("heartbeat") and self._beat_sent is not None:
             work.lease_until = max(work.lease_until, self._beat_sent + self.ttl)
@@ -155,6 +139,10 @@ class Session:
             if self._beat_sent is None:  # one at a time, so that each answer has its send time
                 m["heartbeat"], self._beat_sent = True, now
             work.outbox.resend_deferred()
+            work.outbox.uploads.send_pieces()
+        finished = work.outbox.uploads.take_finished(now)
+        if finished and self.cluster_version >= UPLOADS_VERSION:  # older nodes lack the field
+            m["finished"] = finished
         if work.outbox.unsent and (m or now >= work.reports_due):
             m["reports"], logs = work.outbox.take()
         if changed := [lane for lane in work.lanes if lane.changed and not work.draining]:
@@ -176,7 +164,7 @@ class Session:
             m["drain"] = self._drain_sent = True
             if self._stopped:
                 m["stopped"] = True
-        if self.leaving and not (work.outbox.unsent or work.outbox.uploading or self.closed):
+        if self.leaving and not (work.outbox.unsent or self.closed):
             m["goodbye"] = self.closed = True
             if work.holds_only_unstarted():
                 m["unstarted"] = True  # any other lease is an assignment that crossed the drain
@@ -186,4 +174,5 @@ class Session:
         """When next_message will have something, unless `lock` is notified before."""
         work = self._work
         reports = work.reports_due if work.outbox.unsent else self._next_beat
-        return min(self._next_beat, reports, work.updates_due or self._next_beat)
+        updates = work.updates_due or self._next_beat
+        return min(self._next_beat, reports, updates, work.outbox.uploads.next_due())

@@ -49,6 +49,8 @@ class Shutdown:
         self._wait(self._quiet, began + period)
         with work.lock:
             work.release_all()
+        self._await_uploads()
+        with work.lock:
             kept = work.kept()
         if not kept or not self._connection.is_alive():
             self._leave()
@@ -76,9 +78,22 @@ class Shutdown:
 
     def _linger(self) -> None:
         self._wait(lambda: not self._work.kept(), math.inf)
+        self._await_uploads()
         self._wait(self._answered, time.monotonic() + _LATE_ANSWER_WAIT)
         self._leave()
         self._nodes.holders.discard(self)
+
+    def _await_uploads(self) -> None:
+        """The work is done, so results outlast the drain for as long as their uploads advance."""
+
+        def is_done() -> bool:
+            return not self._session.awaits_uploads()
+
+        if not self._wait(is_done, 0.0):
+            _log.warning(
+                "the shutdown waits for uploads: the grace period of its supervisor must cover them"
+            )
+            self._wait(is_done, math.inf)
 
     def _leave(self) -> None:
         with self._work.lock:

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import base64
-import functools
+import contextlib
 import http.client
 import ipaddress
 import json
-import mmap
 import os
 import random
 import socket
@@ -17,14 +16,12 @@ import threading
 import time
 import weakref
 from collections.abc import Callable, Iterator, Sequence
-from contextvars import ContextVar
-from typing import Any, Optional, TypeVar, Union
+from typing import Any, Optional, Union
 from urllib.parse import urlsplit
 
 from ._certs import Folder, target
 from ._errors import Error, Invalid, OutcomeUnknown, Unavailable, after_unknown, is_denial, is_verdict, refusal
 from ._routes import Routes
-from ._uplink import SHORT_TRY, Uplink, discard_unsent
 from ._warnings import warn_of_late_jobs, warn_once
 
 SERVICE = "/fanfold.v1.Fanfold/"
@@ -32,6 +29,8 @@ TRY_TIMEOUT = 5.0  # so that a node that hangs does not take all the time of a c
 # After a try has timed out, the next ones are shorter for a while: a proxy may keep sending some
 # requests to a frozen node. Every fourth gets the full time, in case the cluster is only slow.
 _SUSPECT_FOR = 30.0
+SHORT_TRY = 1.0
+_LARGE_REQUEST = 32 << 10
 _ANSWER_MAX = 128 << 20
 _IDLE_MAX = 8  # connections that are kept, of each node
 _PASSING = {"NOT_LEADER", "NO_LEADER", "OVERLOADED", "OUTCOME_UNKNOWN"}
@@ -39,13 +38,6 @@ _PASSING = {"NOT_LEADER", "NO_LEADER", "OVERLOADED", "OUTCOME_UNKNOWN"}
 _BARE_CODES = {500: {"internal", "unknown"}, 501: {"unimplemented"}, 503: {"unavailable", *_PASSING}}
 # The URLs that have worked. It is shared, because a task may create a client just to wait for a job.
 _reached: set[str] = set()
-# Receives each error that is retried, because a call with a long timeout raises too late for a warning.
-on_retry: ContextVar[Callable[[Error], None]] = ContextVar("on_retry", default=lambda error: None)
-# Only a worker confirms a 413. The caller of a submission gets the error and loses no work.
-# The value tells whether the result is still wanted.
-uploading_result: ContextVar[Optional[Callable[[], bool]]] = ContextVar("uploading_result", default=None)
-
-T = TypeVar("T")
 
 
 class Refused(Exception):
@@ -70,123 +62,13 @@ class Lost(Exception):
         self.sent = sent
 
 
-class BodyLimit:
-    """Decides whether a request is too large for every route to the cluster.
-
-    One response 413 does not show that, because a proxy's backends can have different limits. But
-    most proxies have one limit. Repeats then only occupy the link, and a proxy may block a client
-    that causes many errors. So all requests share a few repeats.
-
-    A request that passes after one of at most its size was rejected shows that the limits do differ.
-    Up to its size, repeats are then called checks, and continue until so many fail that the limit
-    must have been lowered.
-    """
-
-    _SHARED_REPEATS, _PERIOD = 3, 60.0
-    _WINDOW = 1.0  # for shared repeats, from a request's first try
-    _SHARED_CHECKS = 11
-    _CHECK_WAIT, _CHECK_WAIT_STEP = 5.0, 0.01  # for the checks of other requests, which an outage can hold up
-    _MAX_TRIES = 24
-    _PAUSE = 0.2  # before a request gives up, it waits to see whether others pass
-    _REPEATS = struct.Struct("id")  # how many are left, and when they are refilled
-
-    def __init__(self) -> None:
-        # There is no lock, which a fork could inherit while it is held. A race costs one repeat.
-        self._smallest_rejected = float("inf")
-        self._largest_passed = 0  # of the requests that show that the limits differ
-        self._repeats: bytearray | mmap.mmap = bytearray(self._REPEATS.pack(0, float("-inf")))
-        self._running_checks: list[int] = []  # sizes
-        self._failed_checks: list[int] = []  # they start over when a request as large as one of them passes
-
-    def share_with_forks(self) -> None:
-        """Keeps the processes of a pool from multiplying the repeats."""
-        page = mmap.mmap(-1, self._REPEATS.size)
-        page.write(self._repeats)
-        self._repeats = page
-
-    def confirm(self, size: int, request: Callable[[], T]) -> T:
-        """Makes a request, and repeats it while a proxy may be wrong to find it too large."""
-        began = time.monotonic()
-        rejections: list[Refused] = []
-        is_check = False
-        while True:
-            try:
-                response = self._check(size, request) if is_check else request()
-                break
-            except Refused as e:
-                if e.error._proxy_status != 413:
-                    raise
-                rejections.append(e)
-                self._smallest_rejected = min(self._smallest_rejected, size)
-                lowered = is_check and size > self._largest_passed
-                if lowered or not self._await_repeat(size, len(rejections), began):
-                    raise
-                is_check = size <= self._largest_passed
-                if is_check and not self._await_check(size):
-                    raise
-            except Lost:
-                # On a slow link, a repeat times out behind the rejected body, and so would a retry.
-                if rejections and size > self._largest_passed:
-                    raise rejections[-1] from None
-                raise
-        if size >= self._smallest_rejected:
-            self._largest_passed = max(self._largest_passed, size)
-        if size >= min(self._failed_checks, default=0):
-            self._failed_checks = []
-        if rejections:  # the limits do differ
-            self._refill()
-        return response
-
-    def _await_check(self, size: int) -> bool:
-        """Waits for room for a check. Returns False if those of others show that the limit was lowered."""
-        deadline = time.monotonic() + self._CHECK_WAIT
-        while size <= self._largest_passed:
-            has_room = len(self._running_checks) + len(self._failed_checks) < self._SHARED_CHECKS
-            if has_room or time.monotonic() > deadline:
-                return True
-            time.sleep(self._CHECK_WAIT_STEP)
-        return False
-
-    def _check(self, size: int, request: Callable[[], T]) -> T:
-        self._running_checks.append(size)
-        try:
-            return request()
-        except Refused as e:
-            if e.error._proxy_status == 413:
-                self._failed_checks.append(size)
-            if len(self._failed_checks) >= self._SHARED_CHECKS:
-                self._largest_passed, self._failed_checks = 0, []
-            raise
-        finally:
-            self._running_checks.remove(size)
-
-    def _await_repeat(self, size: int, tries: int, began: float) -> bool:
-        """Returns whether a request that was rejected this often gets another try."""
-        if tries >= self._MAX_TRIES:
-            self._largest_passed = 0  # the limit has been lowered
-            return False
-        if self._may_repeat(size, began):
-            return True
-        time.sleep(self._PAUSE)
-        return self._may_repeat(size, began)
-
-    def _may_repeat(self, size: int, began: float) -> bool:
-        if size <= self._largest_passed:
-            return True
-        return time.monotonic() - began < self._WINDOW and self._take_repeat()
-
-    def _take_repeat(self) -> bool:
-        left: int
-        left, refill_at = self._REPEATS.unpack_from(self._repeats)
-        now = time.monotonic()
-        if now > refill_at:
-            left, refill_at = self._SHARED_REPEATS, now + self._PERIOD
-        self._repeats[:] = self._REPEATS.pack(max(left - 1, 0), refill_at)
-        return left > 0
-
-    def _refill(self) -> None:
-        _, refill_at = self._REPEATS.unpack_from(self._repeats)
-        self._repeats[:] = self._REPEATS.pack(self._SHARED_REPEATS, refill_at)
+def discard_unsent(sock: socket.socket | None, size: int) -> None:
+    """Keeps the system from sending the rest of an abandoned request, which would fill the link."""
+    if sock is None or size < _LARGE_REQUEST:
+        return
+    linger = struct.pack("HH" if os.name == "nt" else "ii", 1, 0)  # closing resets the connection
+    with contextlib.suppress(OSError):  # it is already closed
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
 
 
 def base_url(address: str, scheme: str = "http") -> str:
@@ -242,8 +124,6 @@ class Nodes:
         self._left: set[str] = set()  # given addresses that have failed since they were last followed
         self._timed_out, self._timeouts = -_SUSPECT_FOR, 0
         self.routes = Routes(self._status, self._use)
-        self.body_limit = BodyLimit()
-        self.uplink = Uplink(TRY_TIMEOUT, self._send_probe)
         self._idle: dict[str, list[http.client.HTTPConnection]] = {}
         self._closed = False
         self.holders: set[object] = set()  # sessions that need connections even after close
@@ -293,14 +173,6 @@ class Nodes:
         except (Lost, Error, ValueError):
             return None
         return status
-
-    def _send_probe(self, padding: bytes, timeout: float) -> bool:
-        """Whether a node answers a request that changes nothing."""
-        try:
-            self.post(self.pick(), "ClusterStatus", padding + b'{"brief":true}', timeout)
-        except (Refused, Lost, Error):
-            return False
-        return True
 
     def survey(self, node: str, wait: float) -> tuple[str, bool]:
         """The node to open a stream to, starting from one, and whether it is behind a proxy."""
@@ -399,7 +271,7 @@ class Nodes:
                 conn.close()
 
     def post(self, node: str, method: str, body: bytes, timeout: float, kind: str = "json") -> bytes:
-        """One try of a call."""
+        """One try of a call, or of a request to a path."""
         conn = self._take(node, timeout)
         try:
             return self.exchange(conn, node, method, body, kind)
@@ -411,10 +283,9 @@ class Nodes:
     ) -> bytes:
         """One request on a connection, which is closed if it cannot be used again. With keep_open, a timeout leaves that to the caller."""
         headers = {"Content-Type": "application/" + kind, **self.headers(node)}
-        began = time.monotonic()
-        unwatch = self.uplink.watch(len(body), conn.sock, uploading_result.get())
+        path = method if method.startswith("/") else SERVICE + method
         try:
-            conn.request("POST", urlsplit(node).path + SERVICE + method, body, headers)
+            conn.request("POST", urlsplit(node).path + path, body, headers)
             res = conn.getresponse()
             answer = res.read(_ANSWER_MAX + 1)
         except (OSError, http.client.HTTPException) as e:
@@ -423,11 +294,7 @@ class Nodes:
                 conn.close()
             if isinstance(e, socket.timeout):
                 self.timed_out(node)
-                self.uplink.timed_out(len(body), began)
             raise Lost(e, True) from e
-        finally:
-            if unwatch:
-                unwatch()
         if len(answer) > _ANSWER_MAX:
             conn.close()
             raise Refused(Error(f"the response to {method} exceeds {_ANSWER_MAX} bytes: request less data"))
@@ -449,19 +316,10 @@ class Nodes:
     def call(self, method: str, message: dict[str, Any], timeout: float, *, wait: float = 0.0, changes: bool = True) -> dict[str, Any]:
         """A call, repeated after errors that pass. Each call can be repeated: what makes something has its id from here."""
         body = json.dumps(message).encode()
-        result_wanted = uploading_result.get()
 
         def attempt(node: str, left: float) -> Any:
             limit = min(left, wait + self.try_timeout())
-            if not result_wanted:
-                return json.loads(self.post(node, method, body, limit))
-            # A canceled task that stayed in a slow upload would be taken for one that does not stop.
-            if self.uplink.is_slow() and not result_wanted():
-                raise Unavailable("the job was canceled during the upload of its result")
-            limit = max(limit, self.uplink.allowance(len(body)))
-            post = functools.partial(self.post, node, method, body, limit)
-            with self.uplink.measure(len(body), result_wanted):
-                return json.loads(self.body_limit.confirm(len(body), post))
+            return json.loads(self.post(node, method, body, limit))
 
         answer: dict[str, Any]
         answer, unknown = self._again(method, timeout, changes, attempt)
@@ -517,7 +375,6 @@ class Nodes:
                 if unknown and changes:
                     raise after_unknown(method, e) from e
                 raise
-            on_retry.get()(last)
             tries += 1
             time.sleep(max(0.0, min(pause + random.uniform(0.001, min(0.025 * 2 ** min(tries, 4), 0.4)), end - time.monotonic())))
 
@@ -579,7 +436,13 @@ def refused_by(error: dict[str, Any]) -> Refused:
             rejected = refusal(code, str(info.get(2, message)), retry_after, str(info.get(5, "")))
             return Refused(rejected, str(info.get(3, "")))
     code = {"invalid_argument": "INVALID", "resource_exhausted": "TOO_LARGE", "unavailable": "NO_LEADER"}.get(str(error.get("code")), "")
-    return Refused(refusal(code or str(error.get("code")).upper(), message))
+    return Refused(refusal(code or str(error.get("code")).upper(), message, _retry_after(error)))
+
+
+def _retry_after(error: dict[str, Any]) -> float:
+    """The pause that an error in the format of /v1/ asks for."""
+    ms = error.get("retryAfterMs")
+    return min(max(ms, 0) / 1000, 60.0) if isinstance(ms, int) else 0.0
 
 
 def _error_info(text: str) -> dict[int, Union[str, int]]:

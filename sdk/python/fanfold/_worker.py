@@ -30,6 +30,7 @@ from ._signals import handling
 from ._task import HasTask, Task, as_task, step_options
 from ._terminate import watch_for_terminate
 from ._threads import ThreadPool
+from ._upload_sender import UploadSender
 from ._values import Span, count, document, millis, name
 
 _log = logging.getLogger("fanfold")
@@ -54,7 +55,7 @@ class Worker:
     exit_when_stuck: raise from run() if every slot is held by a thread that does not stop
     lease: how long after the last heartbeat the worker's tasks are given to others
     drain: the shutdown period. Tasks are asked to stop 5 s before its end, but not before half
-        of it, and are released at its end.
+        of it, and are released at its end. The uploads of results can take longer.
         A thread whose task must not overlap keeps its lease until it returns or the process ends.
     version: the worker version, for pinned jobs
     """
@@ -119,6 +120,7 @@ class Worker:
         document(identity["worker"], "worker_name")
         ttl = count(millis(lease, "lease"), 1000, 600_000, "milliseconds of lease") / 1000
         self._session = Session(self._work, identity, ttl)
+        self._work.outbox.uploads.send = UploadSender(self._session, client).start
 
     def stop(self) -> None:
         """Makes run() shut down gracefully and return. It is safe in a signal handler."""

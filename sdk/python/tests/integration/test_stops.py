@@ -2,12 +2,13 @@
 
 import pickle
 import threading
+import time
 
 import pytest
 from plain import task
 
 from fanfold import Error, JobFailed, Retry, Stopped, TooLarge, Worker, current
-from fanfold._runner import Runner
+from fanfold._upload_sender import UploadSender
 from fanfold.testing import running_worker, task_context
 
 MAILING = """
@@ -80,19 +81,20 @@ def test_a_task_that_reads_its_stop_and_returns_is_released(fanfold_client, even
     assert [a["state"] for a in attempts] == ["RELEASED"]
 
 
-def test_a_stop_during_an_upload_changes_nothing(new_app, eventually, monkeypatch):
+def test_no_time_limit_applies_during_an_upload(new_app, monkeypatch):
     app = new_app()
-    upload = Runner._succeeded
+    post = UploadSender._post
 
-    def late_upload(runner, doc, context):
-        eventually(lambda: context._stop.raised)
-        return upload(runner, doc, context)
+    def late_post(sender, node, piece, timeout):
+        if piece.upload.offset == 0:
+            time.sleep(1.5)
+        return post(sender, node, piece, timeout)
 
     @app.task(soft_time_limit=1)
     async def export():
         return "x" * 300_000
 
-    monkeypatch.setattr(Runner, "_succeeded", late_upload)
+    monkeypatch.setattr(UploadSender, "_post", late_post)
     with running_worker(app.worker(pool="threads")):
         assert len(export.delay().get(60)) == 300_000
 
