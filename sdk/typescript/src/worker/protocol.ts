@@ -8,6 +8,8 @@ import type { Target } from "../wire/target";
 
 export interface Setup {
   target: Target;
+  /** The CAs that the application's thread trusts, if the target uses TLS. */
+  authorities: string[] | undefined;
   hello: Hello;
   maxPrefetch: number;
   memory: SharedArrayBuffer;

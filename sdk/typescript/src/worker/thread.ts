@@ -1,4 +1,6 @@
 // The entry point of the session's thread; see protocol.ts.
+import { getCACertificates, setDefaultCACertificates } from "node:tls";
+import { isDeepStrictEqual } from "node:util";
 import { parentPort, workerData } from "node:worker_threads";
 import { asFanfoldError } from "../wire/connect";
 import { Nodes } from "../wire/nodes";
@@ -8,6 +10,11 @@ import { Session } from "./session";
 
 const port = parentPort!;
 const setup = workerData as Setup;
+// A thread inherits neither --use-system-ca nor setDefaultCACertificates. An equal list stays, because the CAs of
+// --use-openssl-ca are not in it, and would be lost.
+if (setup.authorities && !isDeepStrictEqual(setup.authorities, getCACertificates())) {
+  setDefaultCACertificates(setup.authorities);
+}
 const post = (message: FromSession): void => port.postMessage(message);
 const nodes = new Nodes(setup.target, setup.target.workerToken);
 const session = new Session(setup, nodes, post);

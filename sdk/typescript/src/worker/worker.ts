@@ -1,5 +1,6 @@
 import { EventEmitter } from "node:events";
 import { hostname } from "node:os";
+import { getCACertificates } from "node:tls";
 import { Worker as Thread } from "node:worker_threads";
 import { type Duration, millis, now } from "../duration";
 import { FanfoldError, invalid } from "../errors";
@@ -84,6 +85,7 @@ export class Worker extends EventEmitter<WorkerEvents> {
     const shared = new Shared();
     const setup: Setup = {
       target,
+      authorities: target.urls.some((url) => url.startsWith("https:")) ? getCACertificates() : undefined,
       memory: shared.memory,
       maxPrefetch: checkInteger(options.prefetch ?? 2048, 0, maxSlots, "prefetch"),
       hello: {
@@ -146,7 +148,8 @@ export class Worker extends EventEmitter<WorkerEvents> {
   /**
    * Shuts down gracefully. Running handlers continue for `drain` (25 s by default). Except with
    * `atMostOnce`, their signals are aborted 5 s before its end, but not before half of it. Tasks that
-   * are stopped, or are still running at its end, are requeued without using up an attempt.
+   * are stopped, or are still running at its end, are requeued without using up an attempt. The uploads
+   * of results can take longer.
    *
    * A task under a concurrency limit, a unique key, a compensation or `atMostOnce` is not requeued
    * while its handler runs. It keeps its lease until the handler returns or the process ends.
