@@ -108,7 +108,7 @@ export async function startRelay(to, address) {
     };
     relay.connections.push(connection);
     near.on("data", async (data) => {
-      const [, method] = /^(?:POST|GET) \S*\/(\w+) HTTP/.exec(data.toString("latin1", 0, 100)) ?? [];
+      const [, method] = /^(?:POST|GET) [^\s?]*\/(\w+)[ ?]/.exec(data.toString("latin1", 0, 100)) ?? [];
       if (method) relay.onRequest(Object.assign(connection, { method }));
       if (connection.bytesPerSecond) {
         near.pause();

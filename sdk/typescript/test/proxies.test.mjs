@@ -6,12 +6,11 @@ import { test } from "node:test";
 import timers from "node:timers/promises";
 import { ErrorInfo, PollWorkRequest, SendWorkRequest, WorkResponse } from "../dist/wire/messages.js";
 import { Nodes } from "../dist/wire/nodes.js";
-import { BackgroundUpload } from "../dist/worker/background-upload.js";
 import { PollChannel } from "../dist/worker/channel.js";
 import { Connection } from "../dist/worker/connection.js";
 import { Outbox } from "../dist/worker/outbox.js";
 import { ProxyPause } from "../dist/worker/proxy-pause.js";
-import { SlowUpload } from "../dist/worker/slow-upload.js";
+import { Uploads } from "../dist/worker/uploads.js";
 import { gate } from "./cluster.mjs";
 
 const proxied = [200, '{"proxied":true}'];
@@ -50,7 +49,7 @@ async function serve(t, respond) {
 
 function pollChannel(nodes) {
   const session = { nodes, key: 1n, outbox: new Outbox(), receive() {} };
-  return new PollChannel(session, nodes.pick(), {}, () => {}, new BackgroundUpload(session, new SlowUpload(session)));
+  return new PollChannel(session, nodes.pick(), {}, () => {});
 }
 
 /** Connects a session that sends `message` after each welcome. Returns its warnings. */
@@ -146,65 +145,9 @@ for (const [backends, logs] of [[2, []], [3, []], [3, [{ fence: "F", task: "T" }
   });
 }
 
-/** Uploads a result of two chunks, and returns its report. */
-async function upload(nodes) {
-  const queued = gate();
-  const outbox = new Outbox(nodes, () => {}, queued.open);
-  outbox.report({ fence: "F", task: "T", job: "J" }, "1".repeat(300_000));
-  await queued;
-  return outbox.take(false).reports[0];
-}
-
-test("uploads share three repeats a minute, unless their size has passed before", async (t) => {
-  const clock = mockClock(t);
-  let statuses;
-  const nodes = await serve(t, () => [statuses.shift()]);
-  const rejectedTries = async () => {
-    statuses = Array(100).fill(413);
-    assert.equal((await upload(nodes)).failure.permanent, true);
-    return 100 - statuses.length;
-  };
-  statuses = [200, 200]; // a pass before any rejection proves nothing
-  await upload(nodes);
-  assert.deepEqual([await rejectedTries(), await rejectedTries()], [4, 1]);
-  clock.ms += 60_001;
-  statuses = [413, 413, 413, 200, ...Array(11).fill(413), 200];
-  assert.equal((await upload(nodes)).result?.blob.size, 300_000);
-  assert.deepEqual([await rejectedTries(), await rejectedTries()], [12, 4]);
-});
-
-test("uploads find a lowered limit together", async (t) => {
-  const mixed = [413, 200, 200];
-  let rejections = 0;
-  const nodes = await serve(t, () => {
-    if (mixed.length > 0) return [mixed.shift()];
-    rejections++;
-    return [413];
-  });
-  await upload(nodes);
-  const reports = await Promise.all(Array.from({ length: 30 }, () => upload(nodes)));
-  assert.ok(reports.every(({ failure }) => failure.permanent));
-  assert.ok(rejections <= 30 + 11 + 3, `${rejections} rejections`); // a proxy may block a client for more
-});
-
-for (const { latency, want } of [{ latency: 0, want: 4 }, { latency: 2000, want: 1 }]) {
-  test(`a result fails permanently after ${want} responses 413 that take ${latency} ms each`, async (t) => {
-    const clock = mockClock(t);
-    let tries = 0;
-    const nodes = await serve(t, () => {
-      tries++;
-      clock.ms += latency;
-      return [413];
-    });
-    const { failure } = await upload(nodes);
-    assert.equal(failure.permanent, true);
-    assert.equal(tries, want);
-  });
-}
-
-/** Sends a report through a proxy that buffers requests, and rejects the first tries. */
-async function deliver(t, rejections, reports = [report]) {
-  const clock = mockClock(t);
+/** Sends reports through a proxy that buffers requests, and admits one report at a time. */
+async function deliver(t, reports) {
+  mockClock(t);
   t.mock.timers.enable({ apis: ["setInterval"] }); // heartbeats would keep the process alive
   const delivered = gate();
   const fences = [];
@@ -218,7 +161,7 @@ async function deliver(t, rejections, reports = [report]) {
       return [200, welcome];
     }
     const [{ fence }, ...others] = SendWorkRequest.decode(body).work.reports;
-    if (rejections-- > 0 || others.length > 0) return [413];
+    if (others.length > 0) return [413];
     fences.push(fence);
     if (fences.length === reports.length) delivered.open();
     return [200];
@@ -226,15 +169,11 @@ async function deliver(t, rejections, reports = [report]) {
   const warnings = connect(nodes, { reports });
   await delivered;
   assert.deepEqual(fences, reports.map(({ fence }) => fence));
-  return { hellos, warnings, pauses: clock.pauses };
+  return { hellos, warnings };
 }
 
-test("reports are repeated after a 413 without a reconnect", async (t) => {
-  assert.deepEqual(await deliver(t, 2), { hellos: 1, warnings: [], pauses: [] });
-});
-
 test("reports that are too large together are sent apart", async (t) => {
-  const { hellos, warnings } = await deliver(t, 0, ["A", "B", "C"].map((fence) => ({ ...report, fence })));
+  const { hellos, warnings } = await deliver(t, ["A", "B", "C"].map((fence) => ({ ...report, fence })));
   assert.deepEqual({ hellos, warnings }, { hellos: 1, warnings: [] });
 });
 
@@ -283,7 +222,7 @@ test("a report that stays too large is set aside, and the rest of its message is
 test("a heartbeat tries the smallest report that was set aside, and the next follows it", (t) => {
   mockClock(t);
   const warnings = [];
-  const outbox = new Outbox({}, ([, text]) => warnings.push(text), () => {});
+  const outbox = new Outbox(new Uploads(), ([, text]) => warnings.push(text), () => {});
   const take = () => outbox.take(false).reports.map(({ fence }) => fence);
   const results = { A: "333", B: "1", C: "22" };
   for (const fence of ["A", "B", "C"]) outbox.report({ fence, task: "T", job: `J${fence}` }, results[fence]);
@@ -294,34 +233,4 @@ test("a heartbeat tries the smallest report that was set aside, and the next fol
   assert.deepEqual(take(), ["C"]);
   assert.equal(warnings.length, 1);
   assert.match(warnings[0], /job JA .* raise the proxy's limit/);
-});
-
-test("a large report is repeated at once after its try has reached a frozen node", async (t) => {
-  const methods = [];
-  const nodes = await serve(t, (method) => (methods.push(method) === 1 ? undefined : [200]));
-  const channel = pollChannel(nodes);
-  const { outbox } = channel.session;
-  outbox.wake = () => {};
-  outbox.report({ fence: "F", task: "T", job: "J" }, "1".repeat(40_000));
-  channel.answered = true;
-  const setTimer = setInterval;
-  t.mock.method(globalThis, "setInterval", (run, ms) => setTimer(run, methods.length === 0 ? 100 : 100 * ms));
-  await channel.send(outbox.take(false));
-  assert.equal(outbox.background.size, 0);
-  assert.ok(methods.length >= 2);
-});
-
-test("a request beside the link starts no search, which would take the turn of a good backend", async (t) => {
-  const nodes = await serve(t, () => [200]);
-  const response = nodes.response.bind(nodes);
-  nodes.response = async (...call) => {
-    const answer = await response(...call);
-    answer.headers["fanfold-follower"] = "1";
-    return answer;
-  };
-  const survey = t.mock.method(nodes, "survey", async () => {});
-  await nodes.post(nodes.pick(), "SendWork", Buffer.alloc(0), 60_000);
-  assert.equal(survey.mock.callCount(), 0);
-  await nodes.post(nodes.pick(), "PutChunk", Buffer.alloc(0), 60_000);
-  assert.equal(survey.mock.callCount(), 1);
 });

@@ -192,7 +192,7 @@ describe("a worker", { concurrency: true }, () => {
     const relay = await startDirectRelay(address);
     const own = await startNode({ address, advertise: relay.address });
     const { ff, work, outcomes } = own.client(t, { address: relay.address });
-    const [started, finish, warnings] = [gate(), gate(), []];
+    const [started, finish] = [gate(), gate()];
     const exclusive = ff.task("exclusive", async (_, { signal }) => {
       started.open();
       await finish;
@@ -210,12 +210,11 @@ describe("a worker", { concurrency: true }, () => {
         await sleep(400);
       }
     });
-    const worker = work([exclusive, text, logs], { concurrency: 3, leaseTtl: "6s" });
-    worker.on("warning", (warning) => warnings.push(warning));
+    work([exclusive, text, logs], { concurrency: 3, leaseTtl: "6s" });
     const jobs = [await exclusive.add(0, { unique: { key: "a" } })];
     await started;
 
-    for (const stream of relay.connections.filter(({ method }) => method === "Work")) stream.bytesPerSecond = 30_000;
+    relay.onRequest = (connection) => (connection.bytesPerSecond = connection.method === "upload" ? 30_000 : 0);
     jobs.push(await text.add(240_000));
     await returned;
     const small = await logs.add(0);
@@ -226,7 +225,6 @@ describe("a worker", { concurrency: true }, () => {
     await jobs[0].result();
     assert.deepEqual(await Promise.all(jobs.map(outcomes)), [["SUCCESS"], ["SUCCESS"]]);
     assert.deepEqual((await small.logs()).map(({ text }) => text), lines);
-    assert.match(warnings.join(), new RegExp(`the upload of the result of job ${jobs[1].id} is slow`));
   });
 
   test("returns to its proxy when the leader's own address stops responding", async (t) => {

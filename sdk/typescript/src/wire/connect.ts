@@ -27,6 +27,10 @@ export function isFromProxy(status: number | undefined, code: string): boolean {
   return code === "HTTP" || ((status === 401 || status === 403) && !isDenial(code) && !isTransient(code));
 }
 
+export function isOverBodyLimit(error: unknown): boolean {
+  return error instanceof FanfoldError && error.proxyStatus === 413;
+}
+
 export function errorOf(info: ErrorInfo): FanfoldError {
   return Object.assign(new FanfoldError(info.code, info.message), { leader: info.leader, retryAfter: info.retryAfterMs });
 }
@@ -39,6 +43,8 @@ export function asFanfoldError(cause: unknown): FanfoldError {
 interface ConnectError {
   code?: unknown;
   message?: string;
+  /** Only in the errors of /v1/. */
+  retryAfterMs?: number;
   details?: { type: string; value: string }[];
 }
 
@@ -56,18 +62,24 @@ function infoOf(error: ConnectError): { value: string } | undefined {
   return error.details?.find((detail) => detail.type === "fanfold.v1.ErrorInfo");
 }
 
+/** Reports whether an error in the format of /v1/ says to wait. */
+function saysToWait({ code }: ConnectError): boolean {
+  return code === "NO_LEADER" || code === "OVERLOADED";
+}
+
 function connectError(error: ConnectError): FanfoldError {
   const info = infoOf(error);
   if (info) return errorOf(ErrorInfo.decode(Buffer.from(info.value, "base64")));
   const code = String(error.code);
-  return new FanfoldError(connectCodes[code] ?? code.toUpperCase(), error.message ?? code);
+  const retryAfter = Math.min(Number(error.retryAfterMs) || 0, 60_000);
+  return Object.assign(new FanfoldError(connectCodes[code] ?? code.toUpperCase(), error.message ?? code), { retryAfter });
 }
 
 /** Reports whether a node has written an error's body. Nodes use the same statuses as proxies. */
 export function isNodeError(body: Buffer): boolean {
   try {
     const error = JSON.parse(body.toString()) as ConnectError;
-    return infoOf(error) !== undefined || Object.hasOwn(connectCodes, String(error.code));
+    return infoOf(error) !== undefined || saysToWait(error) || Object.hasOwn(connectCodes, String(error.code));
   } catch {
     return false;
   }
@@ -84,7 +96,7 @@ export function responseError(response: IncomingMessage, body: Buffer): FanfoldE
     const error = JSON.parse(body.toString()) as ConnectError;
     // Gateways write JSON with a code too, and their outage must not look like a rejection.
     const mayBeOutage = status === 404 || status >= 500;
-    if (typeof error.code === "string" && (!mayBeOutage || infoOf(error))) return connectError(error);
+    if (typeof error.code === "string" && (!mayBeOutage || infoOf(error) || saysToWait(error))) return connectError(error);
   } catch {
     // It is not a node's response.
   }

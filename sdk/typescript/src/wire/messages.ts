@@ -66,14 +66,14 @@ export const Report = message({
 export const Progress = message({ fence: [1, opaque], done: [2, uint], total: [3, uint], note: [4, text] });
 export const LogLine = message({ timeMs: [1, uint], text: [3, text] });
 export const TaskLog = message({ fence: [1, opaque], task: [2, opaque], lines: [3, list(LogLine)], dropped: [4, uint] });
+export const Finished = message({ fence: [1, opaque], task: [2, opaque] });
 export const WorkRequest = message({
   hello: [1, Hello], reports: [2, list(Report)], heartbeat: [3, bool], drain: [4, bool], goodbye: [5, bool],
-  progress: [6, list(Progress)], prefetch: [7, list(QueueSlots)], unstarted: [8, bool], stopped: [9, bool], logs: [50, list(TaskLog)],
+  progress: [6, list(Progress)], prefetch: [7, list(QueueSlots)], unstarted: [8, bool], stopped: [9, bool],
+  finished: [11, list(Finished)], logs: [50, list(TaskLog)],
 });
 export const PollWorkRequest = message({ hello: [1, Hello], resumeOnly: [2, bool], revoked: [3, list(opaque)], waitMs: [4, uint] });
-export const SendWorkRequest = message({
-  session: [1, uint64], namespace: [2, text], work: [3, WorkRequest], held: [4, list(opaque)],
-});
+export const SendWorkRequest = message({ session: [1, uint64], namespace: [2, text], work: [3, WorkRequest] });
 
 export const Welcome = message({
   session: [1, uint64], ttlMs: [2, uint], heartbeatMs: [3, uint], resumed: [4, bool], drop: [5, list(opaque)],
@@ -87,6 +87,7 @@ export const Ack = message({ fence: [1, opaque], accepted: [2, bool], code: [3, 
 export const Revoke = message({ fence: [1, opaque], cause: [2, text], reason: [50, text] });
 export const WorkResponse = message({
   welcome: [1, Welcome], assignments: [2, list(Assignment)], acks: [3, list(Ack)], revokes: [4, list(Revoke)], heartbeat: [5, bool],
+  clusterVersion: [6, uint],
 });
 
 export type Value = Encodable<typeof Value>;

@@ -5,16 +5,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 import tls from "node:tls";
 import { now } from "../duration";
 import { FanfoldError } from "../errors";
-import { BodyLimit } from "./body-limit";
 import { asFanfoldError, isFromProxy, isNodeError, isTransient, isVerdict, readBody, responseError } from "./connect";
 import { baseUrl, secureContext, type Target } from "./target";
-import { largeRequest, Uplink } from "./uplink";
 
 export const service = "/fanfold.v1.Fanfold/";
 
 /** The largest request, in bytes. Stock proxies accept 1 MiB. */
 export const maxRequest = 900 << 10;
 
+const largeRequest = 32 << 10;
+const suspectFor = 30_000;
 const retestAfter = 10_000;
 const firstTimeout = 2500; // of a call, while no node has ever been reached
 const tlsProblem = /CERT|SELF_SIGNED|UNABLE_TO_|UNKNOWN_CA|WRONG_VERSION_NUMBER|^EPROTO$/;
@@ -70,9 +70,6 @@ export class Nodes {
   /** A worker was welcomed here, so a 404 means that a proxy has lost its route for now. */
   hasSession = false;
   readonly namespace: string;
-  readonly bodyLimit = new BodyLimit();
-  readonly uplink = new Uplink(tryTimeout(0), (padding, timeout) =>
-    this.post(this.pick(), "ClusterStatus", padding + '{"brief":true}', timeout, true));
   /** The leader's URL, or "" if it is unknown or cannot be reached directly. */
   leader = "";
   closed = false;
@@ -81,8 +78,6 @@ export class Nodes {
   readonly #target: Target;
   readonly #token: string;
   readonly #agents: Agents;
-  /** For the requests beside a worker's link. A ping would take their connection, and close it on its timeout. */
-  readonly #sideAgents: Agents;
   /** The ID of the cluster behind the given addresses. */
   #cluster: string | undefined;
   readonly #nextTest = new Map<string, number>();
@@ -90,6 +85,7 @@ export class Nodes {
   #next: number;
   #nextSurvey = 0;
   #answered = false;
+  #lastSilence = -Infinity;
   /** The addresses whose last connection has failed. It is undefined from the first response on. */
   #unreached: Set<string> | undefined = new Set();
 
@@ -99,15 +95,12 @@ export class Nodes {
     this.namespace = target.namespace;
     this.#next = Math.floor(Math.random() * target.urls.length);
     this.#agents = agentsFor(target);
-    this.#sideAgents = agentsFor(target);
   }
 
   close(): void {
     this.closed = true;
-    for (const agents of [this.#agents, this.#sideAgents]) {
-      agents.http.destroy();
-      agents.https.destroy();
-    }
+    this.#agents.http.destroy();
+    this.#agents.https.destroy();
   }
 
   pick(): string {
@@ -115,13 +108,7 @@ export class Nodes {
   }
 
   /** Starts a request. A `background` one does not keep the process alive. */
-  request(
-    node: string,
-    path: string,
-    headers: http.OutgoingHttpHeaders,
-    background = false,
-    agents = this.#agents,
-  ): http.ClientRequest {
+  request(node: string, path: string, headers: http.OutgoingHttpHeaders, background = false): http.ClientRequest {
     if (this.closed) throw closedError();
     const url = new URL(node + path);
     headers["Connect-Protocol-Version"] = "1";
@@ -130,10 +117,10 @@ export class Nodes {
     if (this.#token) headers.Authorization = `Bearer ${this.#token}`;
     // Another cluster may take an advertised address over.
     if (this.#cluster && !this.#target.urls.includes(node)) headers["Fanfold-Cluster"] = this.#cluster;
-    const method = path.startsWith(service) ? "POST" : "GET";
+    const method = headers["Content-Type"] ? "POST" : "GET";
     const request = url.protocol === "https:"
-      ? https.request(url, { method, headers, agent: agents.https })
-      : http.request(url, { method, headers, agent: agents.http });
+      ? https.request(url, { method, headers, agent: this.#agents.https })
+      : http.request(url, { method, headers, agent: this.#agents.http });
     if (background) request.on("socket", (socket) => socket.unref());
     return request;
   }
@@ -150,7 +137,7 @@ export class Nodes {
       if (!isNodeError(body)) error.proxyStatus = response.statusCode;
       if (this.#answered && isFromProxy(response.statusCode, error.code)) error.routeLost = true;
       const unrouted = this.hasSession && response.statusCode === 404 && error.code === "HTTP";
-      throw unrouted ? new FanfoldError("UNAVAILABLE", error.message) : error;
+      throw unrouted ? new FanfoldError("UNAVAILABLE", error.message, { cause: error }) : error;
     }
     this.#answered = true;
     return response;
@@ -194,37 +181,29 @@ export class Nodes {
     return last.code === "OUTCOME_UNKNOWN" ? wrap("UNAVAILABLE", last.message) : last;
   }
 
-  /** Makes one try of a call. It fails when the node has been silent for `timeout`. */
-  async post(
-    node: string,
-    method: string,
-    body: Buffer | string,
-    timeout: number,
-    background = false,
-    abandoned?: AbortSignal,
-  ): Promise<Buffer> {
-    const type = typeof body === "string" ? "json" : method === "ReadValue" ? "connect+proto" : "proto";
-    const isBeside = method === "SendWork"; // the link makes its own requests
-    const agents = isBeside ? this.#sideAgents : this.#agents;
-    const request = this.request(node, service + method, { "Content-Type": `application/${type}` }, background, agents);
-    const timer = abortWhenSilent(request, timeout, body.length, () => this.uplink.silent(body.length));
-    const giveUp = (): void => abandon(request, body.length, new Error("no response, but another request passed"));
-    abandoned?.addEventListener("abort", giveUp);
+  /** Makes one try of a call, or posts bytes to a path. It fails when the node has been silent for `timeout`. */
+  async post(node: string, method: string, body: Buffer | string, timeout: number, background = false): Promise<Buffer> {
+    const callType = typeof body === "string" ? "json" : method === "ReadValue" ? "connect+proto" : "proto";
+    const [path, type] = method.startsWith("/") ? [method, "octet-stream"] : [service + method, callType];
+    const request = this.request(node, path, { "Content-Type": `application/${type}` }, background);
+    const timer = abortWhenSilent(request, timeout, body.length, () => this.noteSilence());
     try {
       const response = await this.response(node, request.end(body));
-      // A worker's connection chooses its own route. Through a proxy that takes turns, a search after each of its
-      // requests could leave the turn of a frozen node to every report.
-      if (response.headers["fanfold-follower"] && !isBeside) this.#lookForLeader(node);
+      if (response.headers["fanfold-follower"]) this.#lookForLeader(node);
       return await readBody(response, () => timer.refresh());
     } finally {
       clearTimeout(timer);
-      abandoned?.removeEventListener("abort", giveUp);
     }
+  }
+
+  /** Notes a request that has timed out. */
+  noteSilence(): void {
+    this.#lastSilence = now();
   }
 
   /** Whether that address is a proxy, and a node has seemed frozen lately. */
   mayHitFrozenNode(node: string): boolean {
-    return this.uplink.suspectsNode && this.#proxied.get(node) === true;
+    return now() < this.#lastSilence + suspectFor && this.#proxied.get(node) === true;
   }
 
   /** Reports whether a node responds at all. */
@@ -241,13 +220,12 @@ export class Nodes {
 
   /**
    * Calls `attempt` until it succeeds, fails permanently, or `deadline` has passed. `changes` says
-   * that a try without a response may have had an effect. `onRetry` gets each temporary error.
+   * that a try without a response may have had an effect.
    */
   async retry<T>(
     deadline: number,
     changes: boolean,
     attempt: (node: string, timeout: number, tries: number) => Promise<T>,
-    onRetry?: (error: FanfoldError) => void,
   ): Promise<T> {
     const started = now();
     let unknown = false;
@@ -259,7 +237,6 @@ export class Nodes {
         const error = asFanfoldError(thrown);
         if (!isTransient(error.code)) throw this.givenUp(error, changes && unknown);
         unknown ||= error.code === "OUTCOME_UNKNOWN";
-        onRetry?.(error);
         await this.backOff(node, error, tries, deadline);
         if (now() >= deadline || this.unreachable(started)) throw this.givenUp(error, changes && unknown);
       }

@@ -1,28 +1,22 @@
 // The two ways in which a session talks to the leader. Neither closes a stream or a poll on
 // suspicion, because the leader would take that for the death of the process.
 import { now } from "../duration";
-import { isOverBodyLimit } from "../wire/body-limit";
-import { asFanfoldError, readBody } from "../wire/connect";
-import {
-  type Hello, PollWorkRequest, type Report, SendWorkRequest, type TaskLog, WorkRequest, WorkResponse,
-} from "../wire/messages";
+import { asFanfoldError, isOverBodyLimit, readBody } from "../wire/connect";
+import { type Hello, PollWorkRequest, SendWorkRequest, type TaskLog, WorkRequest, WorkResponse } from "../wire/messages";
 import { abandon, type Nodes, type Route, service } from "../wire/nodes";
 import { Stream } from "../wire/stream";
-import { shortTries, shortTry } from "../wire/uplink";
-import type { BackgroundUpload } from "./background-upload";
-import type { Entry } from "./outbox";
 import type { Session } from "./session";
+import { largeValue } from "./window";
 
 const pollWait = 2000; // short, because a poll that has reached a frozen node looks the same
 const pollGrace = 2000;
 const usualSilence = pollWait + pollGrace;
-/** All reports wait behind a message, and the cluster repeats a task that is not reported 20 s after its timeout. */
-const maxSilence = 15_000;
 const backendDown = [502, 503, 504];
-const tooSlow = new Error("the reports need more time than a message has");
+const tooSlow = new Error("the message has timed out");
 const isTooSlow = (error: unknown): boolean => error instanceof Error && error.cause === tooSlow;
-/** The timeouts of the repeats of a large message, which the proxy may send to another node. */
-const largeRepeats = [1000, 1000, 1000, 2000, 1000, 1000, 1000];
+/** The timeout of a try that may reach a frozen node, and is repeated at once. */
+const shortTry = 1000;
+const shortTries = 3;
 /** In bytes per millisecond. A small message's short try outlasts it, or the repeats would fill such a link. */
 const slowestLink = 10;
 
@@ -85,7 +79,6 @@ export class PollChannel implements Channel {
     readonly node: string,
     readonly hello: Hello,
     readonly onSilence: () => void,
-    readonly background: BackgroundUpload,
   ) {}
 
   /** The session must have received the previous result, or the leader sends its assignments again. */
@@ -108,21 +101,18 @@ export class PollChannel implements Channel {
     return response;
   }
 
-  async send(whole: WorkRequest): Promise<void> {
-    const { session, background } = this;
-    const work = background.take(whole, false);
+  async send(work: WorkRequest): Promise<void> {
+    const { session } = this;
     const request = SendWorkRequest.encode({ session: session.key, namespace: session.nodes.namespace, work });
     const { reports = [], logs = [] } = work;
     const divisible = reports.length + logs.length > 1;
-    if (divisible && session.nodes.uplink.isTooSlowFor(request.length)) return this.#sendInParts(work);
-    const isLarge = background.largeReports(work).length > 0;
-    const call = (): Promise<WorkResponse> => this.#sendWork(request, work, isLarge);
+    // The link may be too slow for a large message, so its halves are tried next.
+    const halves = request.length > largeValue && (divisible || logs.length > 0);
     let response: WorkResponse;
     try {
-      response = await (reports.length > 0 ? session.nodes.bodyLimit.confirm(request.length, call) : call());
+      response = await this.#sendWork(request, work, halves);
     } catch (error) {
-      if (isTooSlow(error)) return this.send(background.take(work, true));
-      if (!isOverBodyLimit(error)) throw error;
+      if (!isOverBodyLimit(error) && !isTooSlow(error)) throw error;
       if (divisible) return this.#sendInParts(work);
       if (logs[0]?.lines?.length) return this.send({ ...work, logs: divideLog(logs[0]) });
       if (!reports[0]) throw error;
@@ -137,50 +127,20 @@ export class PollChannel implements Channel {
    * Repeats a request once if a backend is down. After a new hello, a proxy that takes turns could send it
    * to the same backend every time.
    */
-  async #sendWork(request: Buffer, { reports = [], logs = [] }: WorkRequest, isLarge: boolean): Promise<WorkResponse> {
-    const { uplink } = this.session.nodes;
-    const send = (silence: number, abandoned?: AbortSignal): Promise<WorkResponse> => {
-      abandoned?.addEventListener("abort", this.onSilence);
-      return isLarge ? this.#sendLarge(request, reports, silence) : this.#sendSmall(request, silence);
-    };
+  async #sendWork(request: Buffer, { logs = [] }: WorkRequest, givesUp: boolean): Promise<WorkResponse> {
     try {
-      return await uplink.measure(request.length, usualSilence, send, maxSilence);
+      return await this.#sendPastFrozenNode(request, givesUp);
     } catch (error) {
       // The node may have got the request, and would store its logs twice.
       if (logs.length > 0 || !backendDown.includes(asFanfoldError(error).proxyStatus ?? 0)) throw error;
     }
-    return uplink.measure(request.length, usualSilence, send, maxSilence);
+    return this.#sendPastFrozenNode(request, givesUp);
   }
 
-  async #sendLarge(request: Buffer, reports: readonly Report[], firstSilence: number): Promise<WorkResponse> {
-    for (const silence of [firstSilence, ...largeRepeats]) {
-      try {
-        return await this.#call("SendWork", request, silence, true);
-      } catch (error) {
-        if (!isTooSlow(error)) throw error;
-        // Lost polls can replace one link after another before its tries are used up.
-        const entries = this.session.outbox.largeAmong(reports);
-        for (const entry of entries) entry.timeouts = (entry.timeouts ?? 0) + 1;
-        if (this.#isFutile(entries)) throw error;
-      }
-    }
-    throw new Error("no try was answered in time", { cause: tooSlow });
-  }
-
-  /** Whether a message with those large reports should get no more short tries. */
-  #isFutile(entries: Entry[]): boolean {
-    const { nodes: { uplink }, isDraining } = this.session;
-    // More tries help against a frozen node. But on a slow link, they would waste most of a drain.
-    const limit = uplink.suspectsNode && !isDraining ? 1 + largeRepeats.length : shortTries;
-    const isOver = entries.some(({ revoked, timeouts = 0 }) => revoked === true || timeouts >= limit);
-    return isOver || this.background.beside.isLinkFull || uplink.isStalled;
-  }
-
-  /** Sends a message without large reports. While a node seems frozen, short tries come before the usual one. */
-  async #sendSmall(request: Buffer, silence: number): Promise<WorkResponse> {
+  /** While a node seems frozen, short tries come before the usual one. */
+  async #sendPastFrozenNode(request: Buffer, givesUp: boolean): Promise<WorkResponse> {
     const short = shortTry + request.length / slowestLink;
-    const mayBeLost = this.session.nodes.uplink.suspectsNode && !this.background.beside.isLinkFull;
-    const isHurried = mayBeLost && short < usualSilence;
+    const isHurried = short < usualSilence && this.session.nodes.mayHitFrozenNode(this.node);
     for (let tries = 0; isHurried && tries < shortTries; tries++) {
       try {
         return await this.#call("SendWork", request, short, true);
@@ -188,7 +148,7 @@ export class PollChannel implements Channel {
         if (!isTooSlow(error)) throw error;
       }
     }
-    return this.#call("SendWork", request, silence);
+    return this.#call("SendWork", request, usualSilence, givesUp);
   }
 
   /** Logs and progress come before the reports that end their tasks, and a goodbye comes last. */
@@ -206,11 +166,10 @@ export class PollChannel implements Channel {
     const request = nodes.request(this.node, service + method, { "Content-Type": "application/proto" });
     const onSilence = (): void => {
       if (givesUp) return abandon(request, body.length, tooSlow);
-      nodes.uplink.silent(body.length);
+      nodes.noteSilence();
       this.onSilence();
     };
-    const delay = 2 * this.background.beside.delay; // a new connection needs two round trips
-    const timer = this.answered ? setInterval(onSilence, silence + delay) : undefined;
+    const timer = this.answered ? setInterval(onSilence, silence) : undefined;
     this.#open.add(request);
     try {
       return WorkResponse.decode(await readBody(await nodes.response(this.node, request.end(body)), () => timer?.refresh()));

@@ -8,11 +8,9 @@ import { FanfoldError } from "../errors";
 import { asFanfoldError, isTransient } from "../wire/connect";
 import type { WorkRequest, WorkResponse } from "../wire/messages";
 import { type Nodes, type Route, tryTimeout } from "../wire/nodes";
-import { BackgroundUpload } from "./background-upload";
 import { type Channel, PollChannel, StreamChannel } from "./channel";
 import { ProxyPause } from "./proxy-pause";
 import type { Listener, Session } from "./session";
-import { SlowUpload } from "./slow-upload";
 
 const maxUnanswered = 3;
 const directWait = 250; // for the test of the leader's own address, before a proxy or follower is used
@@ -54,8 +52,6 @@ export class Connection implements Listener {
   /** When each proxy was last seen to hold a stream back. */
   readonly #buffering = new Map<string, number>();
   readonly #proxyPause = new ProxyPause();
-  readonly #slowUpload: SlowUpload;
-  readonly #background: BackgroundUpload;
   #changed = (): void => {};
   #finish = (): void => {};
   #flush: "soon" | "later" | undefined;
@@ -63,8 +59,6 @@ export class Connection implements Listener {
 
   constructor(readonly session: Session, readonly nodes: Nodes) {
     session.listener = this;
-    this.#slowUpload = new SlowUpload(session);
-    this.#background = new BackgroundUpload(session, this.#slowUpload);
   }
 
   /** Resolves when the session has left. */
@@ -147,7 +141,7 @@ export class Connection implements Listener {
     const sent = now();
     const hello = session.hello();
     link.channel = polls
-      ? new PollChannel(session, node, hello, onSilence, this.#background)
+      ? new PollChannel(session, node, hello, onSilence)
       : new StreamChannel(this.nodes, { node, proxied }, hello, onSilence);
     const testsProxy = proxied && !polls;
     let timeout = testsProxy ? bufferingTimeout : tryTimeout(tries);
@@ -201,8 +195,6 @@ export class Connection implements Listener {
   async #serve(link: Link): Promise<void> {
     const { session } = this;
     const polls = link.channel instanceof PollChannel;
-    this.#slowUpload.follow(link.node, polls);
-    if (!polls) this.#background.end(); // the stream repeats all of it
     link.heartbeats = setInterval(() => {
       // This one connection may be dead while the node answers on others. Polls time out instead.
       if (link.quiet && !polls) this.#doubt(link);
@@ -258,8 +250,6 @@ export class Connection implements Listener {
     try {
       let message: WorkRequest | undefined;
       while (!link.closed && !link.error && (message = this.session.take())) {
-        const hold = this.#slowUpload.noteMessage(message);
-        if (hold) await hold;
         await link.channel.send(message);
         if (message.goodbye && link.channel instanceof PollChannel) this.#finish();
       }

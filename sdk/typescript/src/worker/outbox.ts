@@ -1,12 +1,11 @@
 // What a session has to tell the leader: reports until they are acknowledged, log lines and progress.
 import { now } from "../duration";
-import type { FanfoldError, StopKind } from "../errors";
-import { exceeds, maxInline } from "../values";
-import { upload } from "../wire/blobs";
-import { asFanfoldError, isTransient } from "../wire/connect";
+import type { StopKind } from "../errors";
+import { isTransient } from "../wire/connect";
 import type { Ack, Progress, Report, TaskLog, WorkRequest } from "../wire/messages";
-import type { Nodes } from "../wire/nodes";
 import type { FromSession, Outcome, Ticket } from "./protocol";
+import type { Uploads } from "./uploads";
+import { smallValue } from "./window";
 
 // A message stays below the limit of proxies even with one more report and its log.
 const maxMessageBytes = 512 << 10;
@@ -14,10 +13,6 @@ const maxMessageReports = 1000;
 const maxTaskLog = 64 << 10;
 const maxSessionLog = 2 << 20;
 
-const uploadWarnAfter = 15_000; // longer than a failover
-const uploadWarnEvery = 60_000;
-const largeReport = 32 << 10; // a smaller one passes any link on which the worker can connect
-const reportWarnAfter = 5000;
 const reportWarnEvery = 30_000;
 
 export interface Place {
@@ -26,22 +21,15 @@ export interface Place {
 }
 
 /** A report, until it is acknowledged. */
-export interface Entry {
+interface Entry {
   job: string;
   report: Report;
   /** The attempt's last lines, which are repeated with its report. */
   log: Log | undefined;
-  /** The JSON of a large result. The cluster deletes an upload that is not claimed within an hour. */
-  large?: string;
-  uploads: number;
+  /** The JSON of a result above `smallValue`, which may have to be uploaded, also a second time. */
+  json?: string;
   /** The leader has revoked the attempt, and will reject its result. */
   revoked?: boolean;
-  /** Ends the requests of its background upload, if that is under way. */
-  endUpload?: () => void;
-  /** Of the tries of a large report, on any link. */
-  timeouts?: number;
-  /** When a new link first began with a large report. */
-  resentSince?: number;
   /** Set if the application wants to know of the acknowledgment. */
   ticket: Ticket | undefined;
   state: "unsent" | "sent" | "deferred" | "oversized" | "uploading";
@@ -59,24 +47,7 @@ const sizeOfOutcome = ({ result, failure }: Report): number =>
 
 const sizeOfEntry = ({ report, log }: Entry): number => 64 + sizeOfOutcome(report) + (log?.size ?? 0);
 
-/** Whether an acknowledgment leaves nothing more to send. */
-export const isFinal = ({ accepted, code }: Ack): boolean => accepted || code === "STALE" || code === "CANCELED";
-
-export function messageOf(entries: Entry[], earlierLogs: TaskLog[] = []): WorkRequest {
-  const finalLogs = entries.flatMap(({ log }) => log ?? []);
-  return { reports: entries.map(({ report }) => report), logs: [...earlierLogs, ...finalLogs] };
-}
-
 export class Outbox {
-  /** See BackgroundUpload. */
-  readonly background = new Set<Entry>();
-  /** The reports of the latest message were large. */
-  tookMuch = false;
-  /** The last report of the latest such message. */
-  #lastLarge: Entry | undefined;
-  /** Each waits in the stream for as long as the report in front of it is unanswered. */
-  #heldUpLogs: { log: Log; behind: Entry | undefined }[] = [];
-  #heldUpSize = 0;
   readonly #entries = new Map<string, Entry>();
   #unsent: Entry[] = [];
   /** The sizes of the reports that were set aside, until they are answered. */
@@ -86,7 +57,7 @@ export class Outbox {
   #logSize = 0;
   readonly #progress = new Map<string, Progress>();
 
-  constructor(readonly nodes: Nodes, readonly post: (message: FromSession) => void, readonly wake: () => void) {}
+  constructor(readonly uploads: Uploads, readonly post: (message: FromSession) => void, readonly wake: () => void) {}
 
   /** The fences of the unacknowledged reports. */
   get fences(): { has(fence: string): boolean; keys(): Iterable<string>; size: number } {
@@ -94,67 +65,12 @@ export class Outbox {
   }
 
   get allSent(): boolean {
-    return this.#unsent.length + this.background.size === 0;
+    return this.#unsent.length === 0;
   }
 
   /** No unanswered report is that of a handler that has run. */
   get onlyUnstarted(): boolean {
     return [...this.#entries.values()].every(({ report }) => report.unstarted);
-  }
-
-  /** The unanswered reports could hold up a heartbeat on a slow link. */
-  get isLarge(): boolean {
-    return this.#deliverable.reduce((size, entry) => size + sizeOfEntry(entry), 0) >= largeReport;
-  }
-
-  get hasLargeReport(): boolean {
-    return this.#deliverable.some((entry) => sizeOfEntry(entry) >= largeReport);
-  }
-
-  get #deliverable(): Entry[] {
-    return [...this.#entries.values()].filter((entry) => !this.#oversized.has(entry));
-  }
-
-  largeAmong(reports: readonly Report[]): Entry[] {
-    return reports.flatMap((report) => {
-      const entry = this.#entries.get(report.fence ?? "");
-      return entry?.report === report && sizeOfEntry(entry) >= largeReport ? entry : [];
-    });
-  }
-
-  /** Returns as many small reports as pass a slow link together. */
-  oldestSmall(): Entry[] {
-    const chosen: Entry[] = [];
-    let size = 0;
-    for (const entry of this.#deliverable) {
-      if (size >= largeReport) break;
-      if (sizeOfEntry(entry) >= largeReport || entry.state === "uploading") continue;
-      chosen.push(entry);
-      size += sizeOfEntry(entry);
-    }
-    return chosen;
-  }
-
-  #isUnanswered(entry: Entry | undefined): boolean {
-    return entry !== undefined && this.#entries.get(entry.report.fence ?? "") === entry;
-  }
-
-  forgetArrivedLogs(): void {
-    this.#heldUpLogs = this.#heldUpLogs.filter(({ behind }) => this.#isUnanswered(behind));
-    this.#heldUpSize = this.#heldUpLogs.reduce((size, { log }) => size + log.size, 0);
-  }
-
-  /** The leader drops the lines that arrive after their report, so its copy carries them. */
-  heldUpLogs(entries: Entry[]): TaskLog[] {
-    const fences = new Set(entries.map(({ report }) => report.fence));
-    return this.#heldUpLogs.map(({ log }) => log).filter(({ fence }) => fences.has(fence));
-  }
-
-  /** Gives the reports of a background upload back to the link. */
-  requeue(entries: Iterable<Entry>): void {
-    for (const entry of entries) {
-      if (entry.state === "sent") this.#queue(entry);
-    }
   }
 
   get hasUpdates(): boolean {
@@ -163,17 +79,16 @@ export class Outbox {
 
   report({ fence, task, job }: Place & { job: string }, outcome: Outcome, ticket?: Ticket): void {
     const report = typeof outcome === "string" ? { fence, task, result: { inline: outcome } } : { fence, task, ...outcome };
-    const entry: Entry = { job, report, log: this.forget(fence), uploads: 0, ticket, state: "uploading" };
+    const entry: Entry = { job, report, log: this.forget(fence), ticket, state: "uploading" };
     const stuck = this.#entries.get(fence); // the report of a stuck handler is followed by another
     entry.ticket ??= stuck?.ticket;
     if (stuck) this.#oversized.delete(stuck);
     this.#entries.set(fence, entry);
-    if (typeof outcome === "string" && exceeds(outcome, maxInline)) {
-      entry.large = outcome;
-      void this.#upload(entry);
-    } else {
-      this.#queue(entry);
-    }
+    this.uploads.forget(fence);
+    const size = typeof outcome === "string" ? Buffer.byteLength(outcome) : 0;
+    if (size > smallValue) entry.json = outcome as string;
+    if (this.uploads.admit(fence, size)) this.#queue(entry);
+    else this.#upload(entry);
   }
 
   log({ fence, task }: Place, timeMs: number, text: string, dropped: number): void {
@@ -207,58 +122,34 @@ export class Outbox {
   resend(all: boolean): void {
     for (const entry of this.#entries.values()) {
       if (entry.state === "deferred" || (all && entry.state === "sent")) this.#queue(entry);
-      if (all) this.#noteResent(entry);
     }
+    if (all) this.uploads.resend();
     this.#retryOversized();
-  }
-
-  /** Warns of a large report that outlives its links, although the leader is within reach. */
-  #noteResent(entry: Entry): void {
-    if (sizeOfOutcome(entry.report) < largeReport || this.#oversized.has(entry)) return;
-    entry.resentSince ??= now();
-    if (now() - entry.resentSince >= reportWarnAfter) this.warnOfStalledUpload(entry);
-  }
-
-  warnOfStalledUpload(entry: Entry): void {
-    const advice = "check that every node responds; on a slow link, lower the worker's concurrency, or return less";
-    this.#warnOfReport(`the upload of the result of job ${entry.job} keeps timing out, and is retried: ${advice}`);
-  }
-
-  warnOfSlowUpload(): void {
-    const larger = (a: Entry, b: Entry): Entry => (sizeOfOutcome(b.report) > sizeOfOutcome(a.report) ? b : a);
-    const { job } = this.#deliverable.reduce(larger);
-    const effect = "other large results wait behind it, and their tasks' timeouts keep running";
-    const advice = "lower the worker's concurrency, or return less; if its lease runs out, lengthen it";
-    this.#warnOfReport(`the upload of the result of job ${job} is slow; ${effect}: ${advice}`);
   }
 
   /** Is for a session that has ended. The work of those tasks is done, but may be lost. */
   warnOfUndelivered(): void {
     const count = [...this.#entries.values()].filter(({ report, revoked }) => !report.release && !revoked).length;
     if (count === 0) return;
-    const warning = `the shutdown has ended with ${count} unconfirmed results, whose tasks may run again`;
-    this.post(["warn", `${warning}: on a slow link, lengthen the drain`]);
-  }
-
-  /** Without a warning, the report's job would seem to hang in its task. */
-  #warnOfReport(warning: string): void {
-    if (now() < this.#nextReportWarning) return;
-    this.#nextReportWarning = now() + reportWarnEvery;
-    this.post(["warn", warning]);
+    this.post(["warn", `the shutdown has ended with ${count} unconfirmed results, whose tasks may run again`]);
   }
 
   /**
-   * Keeps a report that a proxy rejects as too large, because the limit may be raised. Each heartbeat tries only
-   * the smallest, since a proxy may block a client that causes many errors. If that passes, the next one follows.
+   * Handles a report that a proxy rejects as too large, by uploading its result. If that cannot help, the report is
+   * kept, because the limit may be raised. Each heartbeat tries only the smallest, since a proxy may block a client
+   * that causes many errors. If that passes, the next one follows.
    */
   setAside({ fence = "" }: Report): void {
     const entry = this.#entries.get(fence);
     if (entry?.state !== "sent") return; // it has been answered or replaced
-    entry.state = "oversized";
     entry.log = undefined; // it went ahead of the report
+    if (entry.json && !this.uploads.has(fence)) return this.#upload(entry);
+    entry.state = "oversized";
     this.#oversized.set(entry, sizeOfOutcome(entry.report));
-    const advice = "raise the proxy's limit, such as nginx's client_max_body_size";
-    this.#warnOfReport(`a proxy rejects the result of job ${entry.job} as too large; still retrying: ${advice}`);
+    if (now() < this.#nextReportWarning) return;
+    this.#nextReportWarning = now() + reportWarnEvery;
+    const advice = "raise the proxy's limit, such as nginx's client_max_body_size"; // or the job would seem to hang
+    this.post(["warn", `a proxy rejects the result of job ${entry.job} as too large; still retrying: ${advice}`]);
   }
 
   #retryOversized(): void {
@@ -266,42 +157,29 @@ export class Outbox {
     if (smallest?.state === "oversized") this.#queue(smallest);
   }
 
-  /**
-   * Gives up the attempt's result if it was set aside, goes in chunks, or is in the background upload. The leader
-   * would reject it, and the results behind it could time out.
-   */
+  /** Gives up a result that was set aside or is being uploaded. The leader would reject it, and others wait. */
   revoke(fence: string, kind: StopKind): void {
     const entry = this.#entries.get(fence);
     if (!entry) return;
     // A lease is also lost when its report has just been accepted.
     entry.revoked ||= kind !== "lost" && entry.report.result !== undefined;
-    const wasQueued = entry.revoked && this.background.delete(entry);
-    if (wasQueued) entry.endUpload?.();
-    const isUploading = wasQueued || entry.state === "uploading";
+    const isUploading = entry.state === "uploading";
     const wasSetAside = this.#oversized.delete(entry);
     if (!isUploading && !wasSetAside) return;
     if (isUploading && kind !== "canceled") {
       this.post(["warn", `a result was rejected because its lease had ended: job ${entry.job}, during the upload`]);
     }
-    this.#giveUp(entry);
-    if (entry.state !== "unsent") this.#queue(entry);
+    this.#substitute(entry, { release: true, leaseLost: true }); // the task has run
   }
 
-  #giveUp(entry: Entry): void {
-    const { fence, task } = entry.report;
+  #substitute(entry: Entry, outcome: Exclude<Outcome, string>): void {
+    const { fence = "", task } = entry.report;
     this.#notify(entry, false, false);
-    entry.report = { fence, task, release: true, leaseLost: true }; // the task has run
-    entry.uploads = 0;
+    this.uploads.forget(fence);
+    entry.report = { fence, task, ...outcome };
+    entry.json = undefined;
     entry.revoked = false;
-  }
-
-  /** Returns a polling worker's message with releases in place of the large reports of revoked attempts. */
-  withoutRevoked(work: WorkRequest): WorkRequest {
-    const entries = this.largeAmong(work.reports ?? []).filter((entry) => entry.revoked);
-    const revoked = new Map(entries.map((entry) => [entry.report, entry]));
-    if (revoked.size === 0) return work;
-    for (const entry of revoked.values()) this.#giveUp(entry);
-    return { ...work, reports: work.reports!.map((report) => revoked.get(report)?.report ?? report) };
+    if (entry.state !== "unsent") this.#queue(entry);
   }
 
   /** Returns as much as fits into one message. Running attempts contribute only with `updates`. */
@@ -317,8 +195,6 @@ export class Outbox {
       size += sizeOfEntry(entry);
       if (entry.log) logs.push(entry.log);
     }
-    this.tookMuch = size >= largeReport;
-    if (this.tookMuch) this.#lastLarge = this.#unsent[reports.length - 1];
     this.#unsent = this.#unsent.slice(reports.length);
     for (const [fence, latest] of updates ? this.#progress : []) {
       if ((size += sizeOf(latest.note)) > maxMessageBytes) break;
@@ -329,33 +205,22 @@ export class Outbox {
       if (size > maxMessageBytes) break;
       size += 64 + log.size;
       logs.push(this.forget(fence)!);
-      if (!this.#isUnanswered(this.#lastLarge) || this.#heldUpSize > maxSessionLog) continue;
-      this.#heldUpLogs.push({ log, behind: this.#lastLarge });
-      this.#heldUpSize += log.size;
     }
     return { reports, logs, progress };
   }
 
-  /** Handles the answer to a request beside the link, which can come before the link has sent the report. */
-  acknowledgeBeside(sent: Entry[], ack: Ack): void {
-    const entry = this.#entries.get(ack.fence);
-    if (!entry || !sent.includes(entry) || entry.state === "uploading") return;
-    if (entry.state === "unsent") this.#unsent = this.#unsent.filter((other) => other !== entry);
-    entry.state = "sent";
-    this.acknowledge(ack);
-  }
-
-  acknowledge(ack: Ack): void {
-    const { fence, accepted, code, message, dead } = ack;
+  acknowledge({ fence, accepted, code, message, dead }: Ack): void {
     const entry = this.#entries.get(fence);
     if (entry?.state !== "sent") return; // it answers an earlier report
     if (this.#oversized.delete(entry)) this.#retryOversized();
     if (!accepted && isTransient(code)) {
       entry.state = "deferred";
-    } else if (!accepted && code === "NOT_FOUND" && entry.uploads === 1) {
-      void this.#upload(entry);
-    } else if (isFinal(ack) || entry.report.release) {
+      this.uploads.toldToWait = now();
+    } else if (code === "NOT_FOUND" && this.uploads.has(fence)) {
+      this.#upload(entry); // the leader has lost it, as in a failover
+    } else if (accepted || code === "STALE" || code === "CANCELED" || entry.report.release) {
       this.#entries.delete(fence);
+      this.uploads.forget(fence);
       this.#notify(entry, accepted, dead);
       if (code === "STALE" && entry.report.result) this.post(["warn", `a result was rejected because its lease had ended: ${message}`]);
     } else {
@@ -370,14 +235,12 @@ export class Outbox {
 
   /** Substitutes a rejected report, or the task would stay leased. A release is the last resort, because it does not count. */
   #replace(entry: Entry, code: string, why: string): void {
-    const { fence, task, result, failure } = entry.report;
+    const { result, failure } = entry.report;
     const error = { type: "fanfold.Rejected", message: `the ${result ? "result" : "error"} was rejected: ${code}: ${why.slice(0, 1000)}` };
     this.post(["warn", error.message]);
-    this.#notify(entry, false, false);
-    if (code === "NOT_FOUND" || failure?.error?.type === error.type) entry.report = { fence, task, release: true, leaseLost: Boolean(result) };
-    else entry.report = { fence, task, failure: { error, permanent: Boolean(result) || failure?.permanent } };
-    entry.uploads = 0;
-    this.#queue(entry);
+    const releases = code === "NOT_FOUND" || failure?.error?.type === error.type;
+    if (releases) this.#substitute(entry, { release: true, leaseLost: Boolean(result) });
+    else this.#substitute(entry, { failure: { error, permanent: Boolean(result) || failure?.permanent } });
   }
 
   #queue(entry: Entry): void {
@@ -386,27 +249,12 @@ export class Outbox {
     this.wake();
   }
 
-  /** The work is done, so the upload is repeated through any outage. */
-  async #upload(entry: Entry): Promise<void> {
+  #upload(entry: Entry): void {
+    const { fence = "", task = "" } = entry.report;
     entry.state = "uploading";
-    entry.uploads++;
-    const { report } = entry;
-    const isWanted = (): boolean => entry.report === report; // see revoke
-    let warnAt: number | undefined;
-    const onRetry = ({ code, message }: FanfoldError): void => {
-      warnAt ??= now() + uploadWarnAfter;
-      if (now() < warnAt || !isWanted()) return;
-      warnAt = now() + uploadWarnEvery;
-      const warning = `still retrying the upload of the result of job ${entry.job}: ${code}: ${message}`;
-      // Too many uploads at once make each other time out. Prefetched tasks upload outside the slots.
-      this.post(["warn", `${warning}; on a slow link, lower the worker's concurrency, and set prefetch to 0`]);
-    };
-    try {
-      report.result = await upload(this.nodes, entry.large!, true, () => Infinity, onRetry, isWanted);
-      if (isWanted()) this.#queue(entry);
-    } catch (thrown) {
-      const { code, message } = asFanfoldError(thrown);
-      if (isWanted()) this.#replace(entry, code, message);
-    }
+    this.uploads.start({ fence, task }, entry.job, entry.json!, (result) => {
+      entry.report = { fence, task, result };
+      this.#queue(entry);
+    });
   }
 }

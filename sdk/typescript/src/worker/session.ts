@@ -3,13 +3,16 @@
 import { randomBytes } from "node:crypto";
 import { after, now } from "../duration";
 import type { StopKind } from "../errors";
+import { exceeds } from "../values";
 import { download } from "../wire/blobs";
 import { asFanfoldError, isTransient } from "../wire/connect";
-import type { Ack, Assignment, Hello, Welcome, WorkRequest, WorkResponse } from "../wire/messages";
+import type { Assignment, Hello, Welcome, WorkRequest, WorkResponse } from "../wire/messages";
 import type { Nodes } from "../wire/nodes";
 import { Lane } from "./lane";
-import { type Entry, Outbox, type Place } from "./outbox";
+import { Outbox, type Place } from "./outbox";
 import { answerTimeout, type FromSession, maxSlots, type Outcome, type Setup, Shared, type Ticket, type ToSession, unstarted } from "./protocol";
+import { Uploads } from "./uploads";
+import { smallValue } from "./window";
 
 /** How long log lines and progress wait for a message. */
 const updateInterval = 250;
@@ -19,6 +22,9 @@ const drainWarning = 2000;
 
 /** How long before the end of a drain its handlers are stopped. */
 const stopMargin = 5000;
+
+/** How often a shutdown looks whether the uploads are over. */
+const uploadCheck = 20;
 
 /** An attempt that has not been reported. */
 interface Lease extends Place {
@@ -32,6 +38,8 @@ interface Lease extends Place {
   atMostOnce: boolean;
   /** The leader no longer knows the attempt, so it needs no report. */
   revoked: boolean;
+  /** The leader would reject its result. */
+  futile?: boolean;
   stuck: boolean;
 }
 
@@ -52,9 +60,9 @@ export class Session {
   leaving = false;
   goodbyeSent = false;
   ttl = 0;
-  /** When the link delivered its latest message, and the latest one that answered a report or heartbeat. */
-  heardAt = -Infinity;
-  answeredAt = -Infinity;
+  /** As far as it is known. */
+  clusterVersion = 0;
+  readonly uploads: Uploads = new Uploads(this);
   readonly outbox: Outbox;
   readonly #shared: Shared;
   readonly #lanes = new Map<string, Lane<Lease>>();
@@ -81,7 +89,7 @@ export class Session {
 
   constructor(readonly setup: Setup, readonly nodes: Nodes, readonly post: (message: FromSession) => void) {
     this.#shared = new Shared(setup.memory);
-    this.outbox = new Outbox(nodes, post, () => this.#wake());
+    this.outbox = new Outbox(this.uploads, post, () => this.#wake());
     const queues = setup.hello.queues!;
     const spare = Math.floor((maxSlots - queues.reduce((sum, { slots }) => sum + slots!, 0)) / queues.length);
     for (const { queue, slots } of queues) {
@@ -113,7 +121,7 @@ export class Session {
     this.#heartbeatSent = undefined;
     this.#drainSent = this.goodbyeSent = false;
     if (!welcome.resumed) this.#nonce = randomBytes(16);
-    this.renew(sent, welcome.resumed ? welcome.drop : [...this.#byFence.keys()]);
+    this.renew(sent, welcome.resumed ? welcome.drop : this.held());
     for (const lane of this.#lanes.values()) {
       if (!welcome.resumed) lane.prefetch = 0;
       lane.changed = welcome.resumed && lane.limit > 0; // the last change may have been lost
@@ -135,7 +143,7 @@ export class Session {
     this.extend(sent);
   }
 
-  /** The part of `renew` that also holds for a heartbeat beside the link. */
+  /** The part of `renew` that also holds for a piece of an upload. */
   extend(sent: number): void {
     this.#shared.leaseUntil = Math.max(this.#shared.leaseUntil, sent + this.ttl);
     this.#expiry ??= setTimeout(() => this.#expire(), this.#shared.leaseUntil - now());
@@ -158,24 +166,8 @@ export class Session {
     this.listener?.suspect();
   }
 
-  get leaseLeft(): number {
-    return this.#shared.leaseUntil - now();
-  }
-
-  /** Handles the answers to reports that were sent beside the link. */
-  acknowledge(sent: Entry[], acks: readonly Ack[]): void {
-    for (const ack of acks) this.outbox.acknowledgeBeside(sent, ack);
-    this.#checkDrained();
-  }
-
   receive(message: WorkResponse): void {
-    this.heardAt = now();
-    if (message.heartbeat || message.acks.length > 0) this.answeredAt = this.heardAt;
-    this.apply(message);
-  }
-
-  /** The part of `receive` that also holds for a response beside the link. */
-  apply(message: WorkResponse): void {
+    this.clusterVersion = Math.max(this.clusterVersion, message.clusterVersion);
     for (const ack of message.acks) this.outbox.acknowledge(ack);
     for (const { fence, cause, reason } of message.revokes) this.#revoke(fence, cause, reason);
     if (message.heartbeat && this.#heartbeatSent !== undefined) {
@@ -241,6 +233,7 @@ export class Session {
     this.outbox.revoke(fence, kind);
     const lease = this.#byFence.get(fence);
     if (!lease) return;
+    lease.futile = true;
     if (kind === "lost") {
       lease.revoked = true;
       lease.lane.delete(lease);
@@ -268,6 +261,8 @@ export class Session {
     } else {
       lease.lane.delete(lease);
       this.#byFence.delete(lease.fence);
+      const isInVain = lease.futile && typeof outcome === "string" && exceeds(outcome, smallValue);
+      if (isInVain) outcome = { release: true, leaseLost: true };
       this.outbox.report(lease, outcome, notify ? lease.ticket : undefined);
     }
     this.#checkDrained();
@@ -318,10 +313,19 @@ export class Session {
       const count = released.filter((lease) => !lease.revoked).length;
       if (count > 0) this.post(["warn", `the shutdown is requeuing ${count} tasks whose handlers are still running`]);
       for (const lease of released) this.#finish(lease, { release: true, leaseLost: false });
-      this.#endDrain();
+      if (this.uploads.areAwaited) {
+        this.post(["warn", "the shutdown waits for uploads: the grace period of its supervisor must cover them"]);
+      }
+      this.#afterUploads(() => this.#endDrain());
     });
     this.#checkDrained();
     this.#wake();
+  }
+
+  /** The work is done, so results outlast the drain for as long as their uploads advance. */
+  #afterUploads(next: () => void): void {
+    if (this.uploads.areAwaited) setTimeout(() => this.#afterUploads(next), uploadCheck);
+    else next();
   }
 
   /** Stopping an at-most-once task would only make it fail. */
@@ -365,15 +369,15 @@ export class Session {
   /** Is called whenever a lingering session has no more answers to wait for. */
   #linger(): void {
     clearTimeout(this.#answerTimer);
+    if (this.uploads.areAwaited) {
+      this.#answerTimer = setTimeout(() => this.#linger(), uploadCheck);
+      return;
+    }
     this.#unconfirmedSince = undefined;
     [this.#answerTimer, this.#answerTimeout] = [undefined, this.ttl];
     const kept = this.#kept();
     if (kept.length === 0) this.#leave();
     else this.post(["lingering", kept.map((lease) => lease.ticket)]);
-  }
-
-  get isDraining(): boolean {
-    return this.#draining;
   }
 
   #leave(): void {
@@ -391,6 +395,7 @@ export class Session {
   take(): WorkRequest | undefined {
     if (this.goodbyeSent) return undefined;
     const message: WorkRequest = this.outbox.take(this.#updatesDue);
+    message.finished = this.uploads.takeFinished();
     this.#updatesDue &&= this.outbox.hasUpdates;
     const beat = this.#heartbeatDue; // an empty message counts too, if the last heartbeat is unanswered
     this.#heartbeatDue = false;
@@ -409,8 +414,9 @@ export class Session {
       // Any other lease is then an assignment that has crossed the drain.
       message.unstarted = this.#byFence.size === 0 && this.outbox.onlyUnstarted;
     }
-    const { reports, logs, progress, heartbeat, prefetch, drain, goodbye } = message;
-    return beat || heartbeat || prefetch || drain || goodbye || reports?.length || logs?.length || progress?.length ? message : undefined;
+    const { reports, logs, progress, finished, heartbeat, prefetch, drain, goodbye } = message;
+    const hasNews = reports?.length || logs?.length || progress?.length || finished.length;
+    return beat || heartbeat || prefetch || drain || goodbye || hasNews ? message : undefined;
   }
 }
 
