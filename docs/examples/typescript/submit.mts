@@ -1,4 +1,4 @@
-import { paint, renovate } from "./tasks.mjs";
+import { paint, renovate } from "./tasks.mts";
 
 const job = await paint.add({ name: "hall", area: 12 }, { delay: "1s" });
 console.log((await job.result({ timeout: "1m" })).cents); // 3000

@@ -1,4 +1,4 @@
-import { bill, ff, paint } from "./tasks.mjs";
+import { bill, ff, paint } from "./tasks.mts";
 
 const worker = ff.worker([paint, bill], { concurrency: 50 });
 worker.on("error", (error) => {
