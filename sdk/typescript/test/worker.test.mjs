@@ -56,7 +56,9 @@ describe("a worker", { concurrency: true }, () => {
     let blocks = false;
     blocked.child.stdout.once("data", () => (blocks = true));
     await until(async () => {
-      jobs.push(...(await task.addBulk(range(500))));
+      // On a busy machine, an unlimited backlog would take too long to finish.
+      const pending = Number((await ask("ListQueues")).queues?.[0].pending ?? 0);
+      if (pending < 1000) jobs.push(...(await task.addBulk(range(500))));
       if ((await ask("ListWorkers")).workers?.[0].prefetch?.[0].slots > 0) blocked.child.kill("SIGUSR2");
       return blocks;
     });
