@@ -31,7 +31,9 @@ var helpers = strings.Join([]string{
 	`fanfold_chained() { case $(set +o) in *"-o pipefail"*) "$@";; *) "$@" || return $(($? == 1 ? ` + noMatch + ` : $?));; esac; }`,
 	`fanfold_stop() { [ "$1" = ` + noMatch + ` ] || return "$1"; exit 0; }`,
 	// fanfold_report CODE HARMLESS NAME, and fanfold_stage TRAP COMMAND...: see rewriter.stage.
-	`fanfold_report() { case $1 in 0|` + brokenPipe + `|"$2") ;; *) echo "$1,$3" 2>/dev/null >&` + strconv.Itoa(reportFD) + ` || :;; esac; }`,
+	`fanfold_report() { case $1 in 0|` + brokenPipe + `|"$2") ;; *) fanfold_send "$1,$3" || :;; esac; }`,
+	// The pipe is gone if the stage outlives the line. With <>, opening it does not wait for a reader.
+	`fanfold_send() { set -- "$1" "$(printf '` + reportPipe + `')"; [ -p "$2" ] && echo "$1" 2>/dev/null 1<>"$2"; }`,
 	`fanfold_stage() ( trap "$1" EXIT; shift; ("$@"); exit )`,
 	`fanfold_return() { return "$1"; }`,
 	// Some shells do not export the assignments that precede a function.
@@ -59,8 +61,8 @@ var (
 //
 //   - A grep whose exit code can become that of the line succeeds if no line matches, which is
 //     normal for one part of an input. Other programs that exit with 1 still fail.
-//   - A failing stage of a pipeline, whose exit code the shell would discard, reports it to
-//     [WatchStages]. Pipelines in conditions do not: after if, while, until and !, and before ||.
+//   - A failing stage of a pipeline or a <(...), whose exit code the shell would discard, reports it
+//     to [WatchStages]. Those in conditions do not: after if, while, until and !.
 //
 // A line that cannot be parsed is returned unchanged.
 func Instrument(line string) string { return instrument(line, final) }
@@ -150,12 +152,15 @@ func (w *rewriter) statement(s *syntax.Stmt, pos position, piped bool) (grep boo
 	if s.Background {
 		pos = inner
 	}
+	for _, r := range s.Redirs {
+		w.substitutions(r.Word, nil)
+	}
 	harmless := false
 	switch c := s.Cmd.(type) {
 	case *syntax.BinaryCmd:
 		return w.binary(c, pos, piped) && !s.Background
 	case *syntax.CallExpr:
-		w.substitutions(c)
+		w.substitutions(c, scriptOf(c))
 		return len(c.Args) > 0 && w.call(s, c, pos, piped) && !s.Background
 	case *syntax.Block:
 		grep = w.list(c.Stmts, pos)
@@ -200,16 +205,23 @@ func (w *rewriter) loop(body []*syntax.Stmt) (filters bool) {
 	return ok && last.Op == syntax.AndStmt && condition.MatchString(w.text(last.X))
 }
 
-// substitutions instruments the pipelines in the $(...) of a command. Backquotes would need
-// another level of escapes.
-func (w *rewriter) substitutions(c *syntax.CallExpr) {
-	script := scriptOf(c) // it is replaced as a whole
-	syntax.Walk(c, func(node syntax.Node) bool {
-		sub, ok := node.(*syntax.CmdSubst)
-		if ok && !sub.Backquotes {
-			w.list(sub.Stmts, inner)
+// substitutions instruments each $(...) and <(...) of a node, except in a script, which is replaced
+// as a whole. Backquotes would need another level of escapes.
+func (w *rewriter) substitutions(of syntax.Node, script *syntax.Word) {
+	syntax.Walk(of, func(node syntax.Node) bool {
+		switch sub := node.(type) {
+		case *syntax.CmdSubst:
+			if !sub.Backquotes {
+				w.list(sub.Stmts, inner)
+			}
+		case *syntax.ProcSubst:
+			for i, s := range sub.Stmts {
+				w.statement(s, inner, sub.Op == syntax.CmdIn && i == len(sub.Stmts)-1)
+			}
+		default:
+			return node != syntax.Node(script)
 		}
-		return !ok && node != syntax.Node(script)
+		return false
 	})
 }
 
@@ -219,14 +231,13 @@ func (w *rewriter) binary(c *syntax.BinaryCmd, pos position, piped bool) (grep b
 	switch {
 	case pipe && pos == final:
 		w.statement(c.X, final, true)
-	case c.Op == syntax.OrStmt: // the line handles a failure on the left
 	case and && pos == chained:
 		grep = w.statement(c.X, chained, false) || grep
 	case and && pos == final && grep:
 		if w.statement(c.X, chained, false) {
 			w.insert(c.OpPos.Offset(), ` || fanfold_stop "$?" `)
 		}
-	default:
+	default: // also before ||, which sees only the last stage of a pipeline
 		w.statement(c.X, inner, pipe)
 	}
 	return grep
