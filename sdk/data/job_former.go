@@ -13,7 +13,7 @@ import (
 
 // formerResult has the notices in the result of a map or a reduce task.
 type formerResult struct {
-	Work   workspace       `json:"work"`
+	Work   workspace       `json:"work,omitzero"`
 	Mapped Counters        `json:"mapped,omitzero"`
 	Stats  *mapreduce.Task `json:"stats,omitempty"`
 }
