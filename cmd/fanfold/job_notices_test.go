@@ -15,13 +15,17 @@ import (
 func TestJobShow_ListsTheNoticesOfTheOutput(t *testing.T) {
 	t.Setenv(data.AddressVariable, t.TempDir())
 	p := newPlot(t, startListeningNode(t), "")
-	written := lineCount(func(context.Context) {}).Written(data.AsJSONLines)
+	type row struct{ Day, Line string }
+	written := data.Map("days", func(_ context.Context, line string, emit func(row)) error {
+		emit(row{Day: "2", Line: line})
+		return nil
+	}).ReplacedRows(data.AsJSONLines, "Day")
 	client := p.client()
 	defer p.work(client, written)()
 	p.must(os.WriteFile(p.path("in"), []byte("a\n"), 0o644))
-	p.must(os.Mkdir(p.path("out"), 0o755))
-	p.must(os.WriteFile(p.path("out/part-00007.jsonl.bak"), []byte("{}\n"), 0o644))
-	job, err := written.Submit(p.ctx, client, data.Lines(p.path("in")).To(p.path("out")))
+	p.must(os.MkdirAll(p.path("out/Day=1"), 0o755))
+	p.must(os.WriteFile(p.path("out/Day=1/.new-part-00000.jsonl-00"), nil, 0o644)) // a failed export's marker
+	job, err := written.Submit(p.ctx, client, data.Lines(p.path("in")).To(p.path("out")).Replacing("2"))
 	p.must(err)
 	_, err = job.Await(p.ctx)
 	p.must(err)
@@ -29,7 +33,7 @@ func TestJobShow_ListsTheNoticesOfTheOutput(t *testing.T) {
 	var shown lockedBuffer
 	args := p.arguments("job show --address $NODE --namespace $SPACE " + job.ID())
 	code := run(p.ctx, args, strings.NewReader(""), &shown, &shown)
-	const want = `notice +output: other data files stay .*jsonl.bak`
+	const want = `notice +output: _SUCCESS is not written, .*Day=1`
 	if code != 0 || !regexp.MustCompile(want).MatchString(shown.String()) {
 		t.Errorf("exit code %d, and no match for %s in:\n%s", code, want, shown.String())
 	}
