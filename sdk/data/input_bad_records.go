@@ -56,6 +56,9 @@ func (s *skipper) skip(ctx context.Context, r *reader, cause error) (err error) 
 		return r.broken(cause)
 	}
 	if s.limit == (BadRecords{}) {
+		if errors.As(cause, new(format.Misread)) { // the record is probably good, and skipping would lose it
+			return r.broken(cause)
+		}
 		return fmt.Errorf("%w (SkipBad skips such records)", r.broken(cause))
 	}
 	s.Skipped++

@@ -10,8 +10,8 @@ type Chain[In any, K comparable, Out any] struct {
 }
 
 // Then declares a workflow that runs r, and then next over the rows of its table. Its name joins
-// theirs, as in totals.then.top-five. The parameters of the source reach both jobs, and the last table
-// lists the bad records of both.
+// theirs, as in totals.then.top-five. The source's parameters and its limit of bad records apply to
+// each job, and the last table lists the bad records of both.
 //
 // Each job keeps the options of its steps, as with sdk.Then, and an export has those of the last job.
 func (r *Reduction[In, K, V, Out]) Then[K2 comparable, V2, Out2 any](
@@ -72,7 +72,9 @@ func (s jobSteps) then(next jobSteps) jobSteps {
 	add := func(in sdk.Ref[sourceSpec]) (first, last sdk.Ref[Stored]) {
 		first, last = s.add(in)
 		params := func(s *sourceSpec) *[]Argument { return &s.Params }
-		_, last = next.add(sourceOf(recast[*Stored](last), sdk.Into(sdk.Pick(in, params), params)))
+		bad := func(s *sourceSpec) *BadRecords { return &s.Bad }
+		_, last = next.add(sourceOf(recast[*Stored](last),
+			sdk.Into(sdk.Pick(in, params), params), sdk.Into(sdk.Pick(in, bad), bad)))
 		return first, last
 	}
 	return jobSteps{name: s.name + ".then." + next.name, add: add, options: next.options, isChain: true}

@@ -45,6 +45,7 @@ func (p *program) reuseSplit(ctx context.Context, store Store, s split) (run, er
 		return run{
 			Split: s, Part: kept.Part, Reused: true, Tally: recordCounts{Records: kept.Records}, Stats: stats,
 			Dropped: droppedByCached(s.Work.Bad, pieces, kept.Records), RowTypes: codec.TypesOf(p.runKeys(), p.values),
+			Unfilled: kept.Files,
 		}, err
 	}
 	r, err := p.runSplit(ctx, store, s, shelf.File(key))
@@ -54,6 +55,7 @@ func (p *program) reuseSplit(ctx context.Context, store Store, s split) (run, er
 		err = shelf.Put(ctx, key, cachedRun{
 			Part: r.Part, Records: r.Tally.Records, Emitted: c.RecordsEmitted, User: c.User,
 			Ignored: c.LinesIgnored, Noticed: c.Noticed, Unfilled: c.Unfilled, Readings: r.Stats.Readings,
+			Files: r.Unfilled,
 		})
 	}
 	return r, err
@@ -70,6 +72,7 @@ type cachedRun struct {
 	Noticed  map[string]int64    `json:"noticed,omitempty"`
 	Unfilled map[string][]string `json:"unfilled,omitempty"`
 	Readings []mapreduce.Reading `json:"readings,omitempty"`
+	Files    unfilledFiles       `json:"unfilled_files,omitempty"`
 }
 
 // readersVersion is part of every cache key. Change it when the readers produce different records

@@ -24,6 +24,8 @@ type run struct {
 	Reused  bool          `json:"reused,omitempty"`
 	Tally   recordCounts  `json:"tally,omitzero"`
 	Dropped droppedInputs `json:"dropped,omitempty" fanfold:"shapeless"`
+	// Unfilled describes the files of which the split has only a part.
+	Unfilled unfilledFiles `json:"unfilled,omitempty" fanfold:"shapeless"`
 	// Lines is the number of lines in each bucket of a streaming job, where one record may stand
 	// for many lines.
 	Lines []int64         `json:"lines,omitempty"`
@@ -84,10 +86,11 @@ func (p *program) runSplit(ctx context.Context, store Store, s split, name strin
 	w := spill.NewWriter(to, name)
 	var counters Counters
 	if p.stream == nil {
-		m := &mapping{total: sizeOf(pieces), dropped: newDroppedInputs(s.Work.Bad)}
+		m := &mapping{total: sizeOf(pieces), dropped: newDroppedInputs(s.Work.Bad), unfilled: unfilledFiles{}}
 		err = p.checked().mapPieces(ctx, store, s, pieces, m, w, &counters)
 		r.Tally = m.recordCounts
 		r.Dropped = m.dropped
+		r.Unfilled = m.unfilled
 		counters.RecordsRead, counters.RecordsSkipped = r.Tally.Records, r.Tally.Skipped
 	} else {
 		err = p.stream.with(ctx, func(pipeline *Pipeline) (err error) {
@@ -242,6 +245,7 @@ type mapping struct {
 	done, total int64
 	notices     Counters // see Counters.Notices
 	dropped     droppedInputs
+	unfilled    unfilledFiles
 	skipper
 }
 
@@ -267,11 +271,19 @@ func (m *mapping) piece(ctx context.Context, p *piece) error {
 	if from.text != nil {
 		m.notices.LinesIgnored += from.text.Decoder.LinesIgnored
 	}
-	isWholeFile := from.input != nil && !p.isPartial() && m.store != nil // a sample is only a part
-	if err == nil && isWholeFile && skipped == from.n && skipped >= minEmptied {
+	switch {
+	case err != nil, from.input == nil, m.store == nil: // a sample says nothing about its file
+		return err
+	case p.isPartial():
+		m.unfilled.add(from.unfilled())
+		return nil
+	case skipped == from.n && skipped >= minEmptied:
 		return sdk.Permanent(errEmptied(p.Path, skipped))
 	}
-	return err
+	if err := from.unfilled().check(); err != nil {
+		return sdk.Permanent(err)
+	}
+	return nil
 }
 
 // feed runs the mapper over a reader. It tells the worker which record has caused a panic, but does

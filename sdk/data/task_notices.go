@@ -5,11 +5,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mapreduce"
@@ -35,17 +33,18 @@ func (p *program) checked() *program {
 func checkMapped(runs []run) error {
 	var total Counters
 	var files mapreduce.Comparison
+	unfilled := unfilledFiles{}
 	for i := range runs {
+		unfilled.add(runs[i].Unfilled)
 		total.Add(Counters{Unfilled: countersOf(runs[i].Stats).Unfilled})
 		files.Add(runs[i].Stats)
 	}
 	for _, record := range slices.Sorted(maps.Keys(total.Unfilled)) {
 		if fields := total.Unfilled[record]; len(fields) > 0 {
-			return sdk.Permanent(fmt.Errorf("%s: no document has %s: correct the name with a json tag, "+
-				"or use a pointer if it is optional", record, strings.Join(fields, ", ")))
+			return sdk.Permanent(errUnfilled(record, fields))
 		}
 	}
-	if err := cmp.Or(files.Err(), checkKept(runs)); err != nil {
+	if err := cmp.Or(files.Err(), unfilled.check(), checkKept(runs)); err != nil {
 		return sdk.Permanent(err)
 	}
 	return nil

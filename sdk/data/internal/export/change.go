@@ -129,7 +129,7 @@ func (p *Publication) deleteOld(ctx context.Context, old contents, markers []str
 	if err := p.remove(ctx, stale, dirs); err != nil {
 		return err
 	}
-	if !written[SkippedName] {
+	if !written[SkippedName] && p.Scope.Contains("") { // else it may list the records of another directory
 		if err := p.removeIfPresent(ctx, SkippedName); err != nil {
 			return err
 		}

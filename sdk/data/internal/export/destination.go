@@ -222,6 +222,18 @@ func (d Destination) PartWithRows(ctx context.Context, scope claim.Scope, empty 
 }
 
 func (d Destination) isEmpty(ctx context.Context, part store.Entry, empty []byte) (bool, error) {
+	_, extension := SplitPart(part.Name)
+	if compress := Compressors[Layout(strings.TrimPrefix(extension, "."))]; compress != nil {
+		var stream bytes.Buffer // the part need not be compressed as this export's are
+		w, err := compress(&stream)
+		if err == nil {
+			err = w.Close()
+		}
+		if err != nil {
+			return false, err
+		}
+		empty = stream.Bytes()
+	}
 	if part.Size == 0 || part.Size != int64(len(empty)) {
 		return part.Size == 0, nil
 	}

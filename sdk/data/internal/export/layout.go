@@ -118,6 +118,10 @@ func columnWriter(to *bufio.Writer, layout Layout, columns []format.Field) rowFu
 			if err := adders[i](cells, row.FieldByIndex(c.Index)); err != nil {
 				return fmt.Errorf("column %s: %w", c.Name, err)
 			}
+			if layout != AsLines && !utf8.ValidString(cells.Texts[i]) {
+				return fmt.Errorf("column %s has bytes that are not UTF-8, which readers of CSV refuse: "+
+					"set ReadOptions.Encoding for the input, or use []byte", c.Name)
+			}
 		}
 		return write()
 	}

@@ -24,7 +24,8 @@ type Reporting interface {
 
 // Decoded notes the required strings that a decoder has not met.
 func (b Boundary) Decoded(d *format.Decoder) {
-	for t, fields := range d.Unfilled() {
+	for t, unfilled := range d.Unfilled() {
+		fields := unfilled.Fields
 		record := b.text(printable(t.String(), maxName))
 		b.set.Merge(mapreduce.Counters{Unfilled: map[string][]string{record: fields[:min(len(fields), maxUnfilled)]}})
 	}

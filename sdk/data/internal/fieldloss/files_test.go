@@ -97,7 +97,9 @@ func TestFiles_ThatDisagreeAreAnError(t *testing.T) {
 			source data.Source[order]
 			want   string // the rows or the error
 		}{
-			{source: documents(long, with), want: "[{0 0}]"},
+			{source: documents(long+with, with), want: "[{0 0}]"},
+			{source: documents(strings.Repeat(without, 9), with), want: "[{0 0}]"},
+			{source: documents(long, with), want: "/a: fieldloss_test.order: no document has ID"},
 			{source: documents(long, long), want: "no document has ID"},
 			{source: documents(`{"id":null}`), want: "[{0 0}]"},
 			{source: tables(textual{ID: new("1"), When: "2024-03-01 10:00:00"}), want: "[{10 1200}]"},

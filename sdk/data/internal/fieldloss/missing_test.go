@@ -49,12 +49,66 @@ func TestInput_FailsBeforeItPublishes(t *testing.T) {
 			"no document has city":     documents(`{"town":"Ulm","cents":7}`),
 			"all 10 records of /":      documents(strings.Repeat("bad\n", 10)).SkipBad(data.BadRecords{Max: 10}),
 			"set ReadOptions.Encoding": table("K\xf6ln,1\n"),
+			"it may be misspelled":     documents(renamedSale),
+			"this is a JSON array":     documents(goodSale + `[{"city":"Ulm","cents":7}]`).SkipBad(data.BadRecords{Max: 9}),
+			"line 1: this is a JSON":   documents("[\n" + goodSale + "]").SkipBad(data.BadRecords{Max: 9}),
+			`columns are ["Ulm" "7"]`:  documents(goodSale).And(data.CSV[sale](c.file("in", "Ulm,7\n"))),
+			"the header has no column": data.CSV[sale](c.file("in", `{"error":"quota exceeded"}`)),
 		} {
 			_, err := run(c, export, from.To(dir))
 			wantText(t, fmt.Sprint(err), want)
 			wantText(t, string(must(os.ReadFile(dir+"/part-00000.jsonl"))), goodSale)
 			must(os.Stat(dir + "/_SUCCESS"))
 		}
+	})
+}
+
+func TestInput_AdvisesNoSkippingOfMisreadRecords(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster) {
+		c.deploy(readSales)
+		for _, row := range []string{"K\xf6ln,1", `Ulm,"25,000"`, "Ulm,25 000", `Ulm,"1,5"`} {
+			_, err := run(c, readSales, data.CSV[sale](c.file("in", "city,cents\n"+row)))
+			if err == nil || strings.Contains(err.Error(), "SkipBad") {
+				t.Errorf("%q: got %v, want an error that does not advise SkipBad", row, err)
+			}
+		}
+	})
+}
+
+func TestSkipBad_AppliesToEachJobOfAChain(t *testing.T) {
+	ofUlm := data.Map("ulm", func(ctx context.Context, r data.Row[data.NoKey, sale], emit func(sale)) error {
+		return keepUlm(ctx, r.Value, func(string, int) { emit(r.Value) })
+	})
+	export := readSales.Then(ofUlm).ReplacedRows(data.AsCSV, "city")
+	others := readSales.ReplacedRows(data.AsCSV, "city")
+	withCluster(t, func(t *testing.T, c *cluster) {
+		c.deploy(export, others)
+		const bonn = `{"city":"Bonn","cents":1}` + "\n"
+		from := func(text string) data.Source[sale] { return data.JSONLines[sale](c.file("in", text)) }
+		dir := t.TempDir()
+		_, err := run(c, export, from(goodSale+bonn).To(dir).Replacing("Ulm"))
+		wantText(t, fmt.Sprint(err), "not in Ulm")
+		must(run(c, export, from(goodSale+"[INFO]\n"+bonn).SkipBad(data.BadRecords{Max: 1}).To(dir).Replacing("Ulm")))
+		must(run(c, others, from(bonn).To(dir).Replacing("Bonn"))) // it leaves the list of Ulm
+		listed := string(must(os.ReadFile(dir + "/_skipped.jsonl")))
+		wantText(t, listed, "[INFO]")
+		wantText(t, listed, "not in Ulm")
+		must(run(c, others, from(bonn).To(dir).ReplacingAll()))
+		if _, err := os.Stat(dir + "/_skipped.jsonl"); err == nil {
+			t.Error("the list of bad records has outlived all directories")
+		}
+	})
+}
+
+func TestExport_WritesNoCSVThatIsNotUTF8(t *testing.T) {
+	copied := data.Map("copy", func(_ context.Context, line string, emit func(sale)) error {
+		emit(sale{City: line})
+		return nil
+	}).WrittenRows(data.AsCSV)
+	withCluster(t, func(t *testing.T, c *cluster) {
+		c.deploy(copied)
+		_, err := run(c, copied, data.Lines(c.file("in", "K\xf6ln")).To(t.TempDir()))
+		wantText(t, fmt.Sprint(err), "column city has bytes that are not UTF-8")
 	})
 }
 
@@ -130,6 +184,7 @@ func TestStrictGraph_OfRelease09FindsItsTask(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster) {
 		c.deploy(readSales)
 		must(run(c, stored, results{{"mapped": map[string]int{"records_read": 1}}}))
+		must(run(c, stored, results{{"part": map[string]string{"name": "a"}}})) // a map task's has no "work"
 		_, err := run(c, stored, results{{"mapped": map[string]int{"cells_read_as_zero": 1}}})
 		wantText(t, fmt.Sprint(err), "records were read as zero")
 	})

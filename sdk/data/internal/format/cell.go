@@ -221,9 +221,10 @@ func sqlSetter(t reflect.Type) setter {
 func (d *Decoder) CheckText(text []byte) error {
 	switch {
 	case !utf8.Valid(text):
-		return fmt.Errorf("%s is not valid UTF-8: set ReadOptions.Encoding, such as to windows-1252", clipped(text))
+		return misread("%s is not valid UTF-8: set ReadOptions.Encoding, such as to windows-1252; "+
+			"it applies to every file of a source, so use one source for each encoding", clipped(text))
 	case d.Converted && bytes.ContainsRune(text, utf8.RuneError):
-		return fmt.Errorf("%s is not valid %s: correct ReadOptions.Encoding", clipped(text), d.Encoding)
+		return misread("%s is not valid %s: correct ReadOptions.Encoding", clipped(text), d.Encoding)
 	}
 	return nil
 }
@@ -249,11 +250,11 @@ func (n *number) setCell(d *Decoder, text []byte, to unsafe.Pointer) error {
 	if d.DecimalComma {
 		var ok bool
 		if d.scratch, ok = withPoint(d.scratch[:0], text); !ok {
-			return fmt.Errorf("%s has a decimal point, but ReadOptions.DecimalComma is set", clipped(text))
+			return misread("%s has a decimal point, but ReadOptions.DecimalComma is set", clipped(text))
 		}
 		plain = d.scratch
 	} else if d.Semicolons && groupsThousands(text) {
-		return fmt.Errorf("%s is ambiguous: set ReadOptions.DecimalComma if the point groups thousands, "+
+		return misread("%s is ambiguous: set ReadOptions.DecimalComma if the point groups thousands, "+
 			"or else ReadOptions.Delimiter", clipped(text))
 	}
 	if d.scale > 0 && bytes.IndexByte(plain, '.') >= 0 {
@@ -270,11 +271,11 @@ func (n *number) setCell(d *Decoder, text []byte, to unsafe.Pointer) error {
 	mayBeDecimal := !d.DecimalComma && commaDecimal.Match(text)
 	switch isGrouped := groupedNumber.Match(text); {
 	case isGrouped && mayBeDecimal:
-		return fmt.Errorf("%s is ambiguous: %s; otherwise %s", clipped(text), comma, grouped)
+		return misread("%s is ambiguous: %s; otherwise %s", clipped(text), comma, grouped)
 	case isGrouped:
-		return fmt.Errorf("%s has thousands separators: %s", clipped(text), grouped)
+		return misread("%s has thousands separators: %s", clipped(text), grouped)
 	case mayBeDecimal:
-		return fmt.Errorf("%w: %s", n.describe(text, err), comma)
+		return misread("%v: %s", n.describe(text, err), comma)
 	}
 	return n.describe(text, err)
 }

@@ -4,6 +4,7 @@ package format
 
 import (
 	"encoding/base64"
+	"fmt"
 	"io"
 	"reflect"
 	"sync"
@@ -24,6 +25,11 @@ func (e *BadRecord) Error() string {
 }
 
 func (e *BadRecord) Unwrap() error { return e.Err }
+
+// Misread is the cause of a BadRecord that another encoding or notation of numbers would accept.
+type Misread struct{ error }
+
+func misread(text string, args ...any) error { return Misread{fmt.Errorf(text, args...)} }
 
 // Hashable is implemented by a data.Rows that knows which bytes of its file it depends on.
 type Hashable interface {

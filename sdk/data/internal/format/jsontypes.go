@@ -22,8 +22,7 @@ type jsonField struct {
 	// unreadable is the error for a member of a field that cannot be read.
 	unreadable error
 	holdsNull  bool
-	// missing is the error for an object without a value, or nil if the field needs none.
-	missing error
+	needsValue bool
 	// expected is set for a string that some object must have.
 	expected bool
 }
@@ -45,10 +44,10 @@ func (c jsonCompiler) structOf(t reflect.Type) jsonFunc {
 	for i, f := range Fields(t) {
 		field := &jsonField{Field: f, decode: c.of(f.Type), bit: 1 << i, holdsNull: HoldsNull(f.Type)}
 		if !f.Optional && lossy.HoldsData(t, t.FieldByIndex(f.Index)) {
-			field.missing = Missing(f.Type)
+			field.needsValue = NeedsValue(f.Type)
 			field.expected = f.Type.Kind() == reflect.String && f.record == nil
 		}
-		if field.missing != nil {
+		if field.needsValue {
 			s.required |= field.bit
 		}
 		if f.Scale() > 0 {
@@ -124,7 +123,9 @@ func (s *jsonStruct) decode(d *Decoder, i int, record unsafe.Pointer) (int, erro
 	if err == nil && (s.required&^filled != 0 || wide != nil) {
 		err = s.findMissing(d, record, filled, wide)
 	}
-	use.complete = use.complete || err == nil
+	if err == nil {
+		use.objects++
+	}
 	return end, err
 }
 
@@ -132,12 +133,12 @@ func (s *jsonStruct) decode(d *Decoder, i int, record unsafe.Pointer) (int, erro
 func (s *jsonStruct) findMissing(d *Decoder, record unsafe.Pointer, filled uint64, wide []bool) error {
 	for _, f := range s.all {
 		isFilled := filled&f.bit != 0 || (wide != nil && wide[f.number])
-		if f.missing == nil || isFilled || d.isSupplied(f) {
+		if !f.needsValue || isFilled || d.isSupplied(f) {
 			continue
 		}
 		// An embedded pointer stays nil if the object has none of its fields.
 		if _, err := reflect.NewAt(s.typ, record).Elem().FieldByIndexErr(f.Index); err == nil {
-			return within(f.Name, f.missing)
+			return within(f.Name, &missingError{typ: f.Type, isUnknown: !d.Stored && !d.useOf(s).met[f.number]})
 		}
 	}
 	return nil

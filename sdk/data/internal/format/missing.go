@@ -5,15 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 )
 
 // A value that a record lacks must not pass for a zero: the minimum of 5, nothing and 7 is not 0.
 
 // missingError is the error for a null, an empty cell or an absent member.
-type missingError struct{ typ reflect.Type }
+type missingError struct {
+	typ reflect.Type
+	// isUnknown is set for a member that no document has had. As a pointer, a misspelled field would
+	// silently be nil in every record.
+	isUnknown bool
+}
 
 func (e *missingError) Error() string {
+	if e.isUnknown {
+		return "the value is missing, and no document so far has this name: it may be misspelled, " +
+			"so check the json tag; a pointer is right only if other documents have the name"
+	}
 	return fmt.Sprintf("the value is missing: if it is optional, use a pointer (*%v)", e.typ)
 }
 
@@ -22,7 +32,7 @@ func Missing(t reflect.Type) error {
 	if !NeedsValue(t) {
 		return nil
 	}
-	return &missingError{t}
+	return &missingError{typ: t}
 }
 
 func isMissing(err error) bool {
@@ -71,7 +81,7 @@ type structUse struct {
 	of       *jsonStruct
 	met      []bool // by jsonField.number
 	supplied uint64 // the bits of the fields in Decoder.Supplied
-	complete bool   // an object has been read without an error
+	objects  int64  // that have been read without an error
 }
 
 // useOf searches, which is faster than a map for the few struct types of a record.
@@ -96,12 +106,18 @@ func (d *Decoder) isSupplied(f *jsonField) bool {
 	return d.depth == 0 && d.Supplied.Find(f.Name) != nil
 }
 
-// Unfilled returns, for each struct type that the decoder has read, the required strings that no
-// object has had. One record may lack a string, but if all do, its name is probably misspelled.
-func (d *Decoder) Unfilled() map[reflect.Type][]string {
-	all := map[reflect.Type][]string{}
+// Unfilled has the required strings that none of some objects has. One object may lack a string, but
+// if all do, its name is probably misspelled.
+type Unfilled struct {
+	Objects int64    `json:"objects"`
+	Fields  []string `json:"fields,omitempty"`
+}
+
+// Unfilled has an entry for each struct type with required strings that the decoder has read.
+func (d *Decoder) Unfilled() map[reflect.Type]Unfilled {
+	all := map[reflect.Type]Unfilled{}
 	for _, use := range d.structs {
-		if !use.complete {
+		if use.objects == 0 || !slices.ContainsFunc(use.of.all, func(f *jsonField) bool { return f.expected }) {
 			continue
 		}
 		var names []string
@@ -110,7 +126,7 @@ func (d *Decoder) Unfilled() map[reflect.Type][]string {
 				names = append(names, f.Name)
 			}
 		}
-		all[use.of.typ] = names
+		all[use.of.typ] = Unfilled{Objects: use.objects, Fields: names}
 	}
 	return all
 }

@@ -224,6 +224,10 @@ func (c *CSV) scan() (bool, error) {
 func (c *CSV) Next() (bool, error) {
 	for {
 		if more, err := c.scan(); !more {
+			// The only line of a file may be a record or an error message, and no header.
+			if err == nil && c.binding == nil && c.header != nil && c.Record != nil {
+				c.binding, err = c.bind(c.Record)
+			}
 			return false, err
 		}
 		switch {

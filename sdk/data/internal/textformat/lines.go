@@ -140,12 +140,24 @@ func (j *JSONLines) Read(v any) error {
 	}
 	err := j.Decoder.JSON(j.doc, v)
 	if err != nil && j.doc[0] == '[' {
-		isList := j.record.Kind() == reflect.Slice || j.record.Kind() == reflect.Array
-		if !isList || !json.Valid(j.doc) {
-			return &format.BadRecord{Err: errArray}
-		}
+		return j.arrayError(err)
 	}
 	return err
+}
+
+// arrayError explains why a line that begins with a bracket cannot be decoded. An array of records is
+// no BadRecord, because skipping that one line would lose any number of them.
+func (j *JSONLines) arrayError(cause error) error {
+	isList := j.record.Kind() == reflect.Slice || j.record.Kind() == reflect.Array
+	isFirst := j.start <= int64(len(utf8BOM))
+	elements := bytes.TrimSpace(j.doc[1:])
+	switch isValid := json.Valid(j.doc); {
+	case isList && isValid:
+		return cause
+	case isFirst && (isValid || len(elements) == 0), !isList && bytes.HasPrefix(elements, []byte("{")):
+		return errArray
+	}
+	return &format.BadRecord{Err: errArray}
 }
 
 var errArray = errors.New("this is a JSON array, but JSON Lines has one document on each line: " +
