@@ -50,7 +50,7 @@ func TestInput_FailsBeforeItPublishes(t *testing.T) {
 			"all 10 records of /":      documents(strings.Repeat("bad\n", 10)).SkipBad(data.BadRecords{Max: 10}),
 			"set ReadOptions.Encoding": table("K\xf6ln,1\n"),
 			"it may be misspelled":     documents(renamedSale),
-			"this is a JSON array":     documents(goodSale + `[{"city":"Ulm","cents":7}]`).SkipBad(data.BadRecords{Max: 9}),
+			"this is a JSON array":     documents(goodSale + `[{"cents":7}]`).SkipBad(data.BadRecords{Max: 9}),
 			"line 1: this is a JSON":   documents("[\n" + goodSale + "]").SkipBad(data.BadRecords{Max: 9}),
 			`columns are ["Ulm" "7"]`:  documents(goodSale).And(data.CSV[sale](c.file("in", "Ulm,7\n"))),
 			"the header has no column": data.CSV[sale](c.file("in", `{"error":"quota exceeded"}`)),

@@ -65,8 +65,8 @@ func TestJSON_ChangesNoValueSilently(t *testing.T) {
 		`{"A":NaN,"I":5.0}`:      "NaN 5 <nil>",
 		`{"I":1,"i":2}`:          "<nil> 1 <nil>",
 		`{"I":32768}`:            `<nil> 0 column I: "32768" is out of range for int16`,
-		"{\"S\":\"\xfc\"}": `<nil> 0 column S: "\xfc" is not valid UTF-8: set ReadOptions.Encoding, such as to windows-1252; ` +
-			"it applies to every file of a source, so use one source for each encoding",
+		"{\"S\":\"\xfc\"}": `<nil> 0 column S: "\xfc" is not valid UTF-8: set ReadOptions.Encoding, ` +
+			"such as to windows-1252; it applies to every file of a source, so use one source for each encoding",
 	} {
 		var r record
 		err := new(Decoder).JSON([]byte(doc), &r)
