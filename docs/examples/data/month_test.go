@@ -318,7 +318,7 @@ func TestDaily_OverAMonth(t *testing.T) {
 	t.Cleanup(background.Wait)
 	background.Go(func() { m.watch(t.Context()) })
 	var kills atomic.Int32
-	for _, steps := range [][]string{{"end", "begin", "write", "end", "none"}, {"write", "survey", "end", "none"}} {
+	for _, steps := range [][]string{{"end", "prepare", "stage", "end", "none"}, {"stage", "prepare", "end", "none"}} {
 		background.Go(func() {
 			for _, step := range steps {
 				worker := exec.CommandContext(t.Context(), os.Args[0], "-worker.node="+address, "-worker.dies="+step)
