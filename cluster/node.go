@@ -68,7 +68,7 @@ type Node struct {
 	disk          *diskpressure.Monitor
 	lagging       atomic.Bool   // see unreadyLag
 	caughtUp      atomic.Bool   // this node has caught up with the leader since it started
-	unchecked     atomic.Bool   // it has restarted with a state, and checkAfterRestart has not returned
+	unchecked     atomic.Bool   // it has restarted with data, and checkAfterRestart has not returned
 	backupActive  atomic.Bool   // a continuous backup has read from this node
 	backedUp      atomic.Uint64 // last index that a continuous backup confirmed
 	drainAPI      func()        // stops the API, so that clients move to other nodes
@@ -324,8 +324,9 @@ func (n *Node) Run(ctx context.Context) error {
 	// This is everything that runs in a node, apart from Raft's own goroutines.
 	background, endBackground := context.WithCancel(context.WithoutCancel(ctx))
 	defer endBackground()
+	logged, _ := n.logs.LastIndex() // a node that was killed before its first flush has only a log
 	applied, _ := n.Machine().Applied()
-	n.unchecked.Store(applied > 0 && n.cfg.StateCheckInterval > 0)
+	n.unchecked.Store(max(logged, applied) > 0 && n.cfg.StateCheckInterval > 0)
 	var back errgroup.Group
 	back.Go(func() error { return n.watch.Run(background) }) // stops the process when the disk hangs
 	back.Go(func() error { return n.writeBuffered(background) })

@@ -249,34 +249,43 @@ func TestStateCheck_WritesNothingWhenItCannotCompare(t *testing.T) {
 }
 
 func TestStateCheck_ARestartedNodeIsNotReadyBeforeItsVerdict(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newCheckedWorld(t, "n1", "n2", "n3")
-		rarely := func(c *Config) { c.StateCheckInterval = time.Hour }
-		for _, id := range w.ids {
-			w.stop(id)
-			w.start(id, rarely)
-			w.until(id+" is ready", func() bool { return w.nodes[id].Unready() == "" })
+	rarely := func(c *Config) { c.StateCheckInterval = time.Hour }
+	wrongInputs := func(c *Config) {
+		c.CheckInvariants = false
+		c.OnCommand = func(cmd *fsmpb.Command) {
+			if job := cmd.GetSubmitJob(); job != nil {
+				job.Input = &fsmpb.Value{Inline: []byte("2")}
+			}
 		}
-		leader := w.leader(w.ids...)
-		bad := w.others(leader.id)[0]
-		w.stop(bad)
-		w.submit(leader)
-		w.diverges = true
-		w.start(bad, rarely, func(c *Config) {
-			c.CheckInvariants = false
-			c.OnCommand = func(cmd *fsmpb.Command) {
-				if job := cmd.GetSubmitJob(); job != nil {
-					job.Input = &fsmpb.Value{Inline: []byte("2")}
+	}
+	for _, isKilled := range []bool{false, true} { // a killed node has stored no state yet
+		synctest.Test(t, func(t *testing.T) {
+			ids := []string{"n1", "n2", "n3"}
+			w := newWorld(t, ids...)
+			w.diverges = true
+			for _, id := range ids {
+				w.start(id, rarely)
+			}
+			leader := w.leader(ids...)
+			_, index := w.submit(leader)
+			w.caughtUp(index, ids...)
+			bad := w.others(leader, ids...)[0]
+			if isKilled {
+				w.crash(bad, true, nil)
+				w.heal(bad)
+			} else {
+				w.stop(bad)
+			}
+			w.submit(leader)
+			node := w.start(bad, rarely, wrongInputs)
+			w.until(bad+" is found out", func() bool {
+				if node.Unready() == "" {
+					t.Fatalf("killed %v: %s is ready", isKilled, bad)
 				}
-			}
+				return node.divergedAt() != 0
+			})
 		})
-		w.until(bad+" is found out", func() bool {
-			if w.nodes[bad].Unready() == "" {
-				t.Fatalf("%s is ready", bad)
-			}
-			return w.nodes[bad].divergedAt() != 0
-		})
-	})
+	}
 }
 
 func TestCompareStates_NamesTheKeysAndKeepsTheLogs(t *testing.T) {

@@ -90,10 +90,17 @@ func (b *progressBoard) stalled(sess *session, now, gap time.Duration, held bool
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	limit := stallTTLs * sess.ttl
-	if held || gap > limit/2 {
+	switch {
+	case gap > limit/2:
 		b.lastUpload = now
+	case held: // only that time is left out, because each poll is held for a moment
+		b.lastUpload = min(now, b.lastUpload+gap)
 	}
 	for f, a := range b.finished {
+		if held {
+			a.since = min(now, a.since+gap)
+			b.finished[f] = a
+		}
 		if now-max(a.since, b.lastUpload) <= limit {
 			continue
 		}

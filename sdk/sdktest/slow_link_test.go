@@ -289,6 +289,30 @@ func TestSlowLink_AnUploadOutlastsALinkThatSlowsDown(t *testing.T) {
 	})
 }
 
+// Short items share their reports, which must not get past the window.
+func TestSlowLink_TheItemsOfAMapRunOnce(t *testing.T) {
+	var runs atomic.Int64
+	item := sdk.NewTask("item", func(_ context.Context, size int) (string, error) {
+		runs.Add(1)
+		return strings.Repeat("x", size), nil
+	}, sdk.Timeout(3*time.Second))
+	each := sdk.NewWorkflow("each", func(in sdk.Ref[[]int]) sdk.Ref[[]string] { return sdk.Each(in, item) })
+	synctest.Test(t, func(t *testing.T) {
+		c := sdktest.NewCluster(t, 1)
+		client := c.Client()
+		c.ConfigureClients((&slowLink{window: 10}).carry)
+		c.StartWorker(sdk.WorkerConfig{}, each)
+		sizes := slices.Concat(make([]int, 100), slices.Repeat([]int{14 << 10}, 60)) // the first start the batches
+		job, err := each.Submit(t.Context(), client, sizes)
+		if err == nil {
+			_, err = job.Await(t.Context())
+		}
+		if err != nil || runs.Load() != int64(len(sizes)) {
+			t.Errorf("%d items have run %d times, with the error %v", len(sizes), runs.Load(), err)
+		}
+	})
+}
+
 // A step's upload must not lift the timeout of the next step.
 func TestSlowLink_TheStepAfterAnUploadHasItsTimeout(t *testing.T) {
 	steps := durable.Define("steps", func(ctx context.Context, _ int) (string, error) {

@@ -12,7 +12,7 @@ import (
 )
 
 // Workers of 0.9 send results of up to 256 KiB within their messages, and any worker does so with
-// replies and the results of short map items. This file lets such a message pass a slow link.
+// replies and a window of smaller results. This file lets such a message pass a slow link.
 
 // slowUploads knows the sessions whose stream is in a slow upload. It is safe for concurrent use.
 type slowUploads struct {

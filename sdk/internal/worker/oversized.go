@@ -60,6 +60,7 @@ func (op *oversizedParts) setReportAside(r *apiv1.Report) {
 	delete(s.reports.finalLogs, f) // they went ahead of the report
 	if r.Items != nil {
 		delete(s.reports.all, f)
+		s.uploader.forget(f)
 		s.reports.split(r)
 		return
 	}

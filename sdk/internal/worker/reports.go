@@ -24,9 +24,13 @@ type reportQueue struct {
 
 // post queues a report, after the upload of its result if that is large. Precondition: mu is held.
 func (q *reportQueue) post(f fence, r *apiv1.Report) {
-	if q.session.uploader.admit(f, len(r.GetResult().GetInline())) {
+	up := &q.session.uploader
+	switch {
+	case r.Items != nil && !up.admitItems(f, r.Items):
+		q.split(r)
+	case up.admit(f, len(r.GetResult().GetInline())):
 		q.enqueue(f, r)
-	} else {
+	default:
 		q.upload(f, r)
 	}
 }

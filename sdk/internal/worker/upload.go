@@ -70,10 +70,22 @@ type uploader struct {
 // admit reports whether values of that size may travel in an attempt's message, and counts them
 // until forget.
 func (up *uploader) admit(f fence, size int) bool {
-	if size <= smallValue {
-		return true
+	return size <= smallValue || (size <= largeValue && up.reserve(f, size))
+}
+
+// admitItems is admit for the results of map items that share a report.
+func (up *uploader) admitItems(f fence, results [][]byte) bool {
+	size := 0
+	for _, result := range results {
+		if len(result) > smallValue {
+			size += len(result)
+		}
 	}
-	if size > largeValue || up.inlineBytes+size > up.window.size {
+	return size == 0 || up.reserve(f, size)
+}
+
+func (up *uploader) reserve(f fence, size int) bool {
+	if up.inlineBytes+size > up.window.size {
 		return false
 	}
 	up.inline[f] += size

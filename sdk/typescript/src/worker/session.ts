@@ -146,7 +146,7 @@ export class Session {
   /** The part of `renew` that also holds for a piece of an upload. */
   extend(sent: number): void {
     this.#shared.leaseUntil = Math.max(this.#shared.leaseUntil, sent + this.ttl);
-    this.#expiry ??= setTimeout(() => this.#expire(), this.#shared.leaseUntil - now());
+    this.#expiry ??= setTimeout(() => this.#expire(), Math.max(0, this.#shared.leaseUntil - now()));
   }
 
   /**
