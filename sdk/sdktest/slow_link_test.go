@@ -48,7 +48,7 @@ func (l *slowLink) enqueue(size int) time.Time {
 
 func (l *slowLink) carry(cfg *sdk.ClientConfig) {
 	if l.release09 {
-		cfg.Interceptors = append(cfg.Interceptors, connect.UnaryInterceptorFunc(withoutUpload))
+		cfg.Interceptors = append(cfg.Interceptors, release09{connect.UnaryInterceptorFunc(withoutUpload)})
 	}
 	dial := cfg.Dialer
 	cfg.Dialer = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -66,6 +66,25 @@ func (l *slowLink) carry(cfg *sdk.ClientConfig) {
 		go c.deliver()
 		return c, nil
 	}
+}
+
+// release09 makes the nodes look like those of that release.
+type release09 struct{ connect.Interceptor }
+
+func (release09) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+	return func(ctx context.Context, spec connect.Spec) connect.StreamingClientConn {
+		return atVersion11{next(ctx, spec)}
+	}
+}
+
+type atVersion11 struct{ connect.StreamingClientConn }
+
+func (c atVersion11) Receive(m any) error {
+	err := c.StreamingClientConn.Receive(m)
+	if work, ok := m.(*apiv1.WorkResponse); ok {
+		work.ClusterVersion = 11
+	}
+	return err
 }
 
 func withoutUpload(next connect.UnaryFunc) connect.UnaryFunc {
