@@ -94,12 +94,17 @@ func TestShuffle_KeepsStructKeysAndValues(t *testing.T) {
 		return nil
 	}, func(_ context.Context, _ key, all iter.Seq[value]) (value, error) { return slices.Collect(all)[0], nil })
 	source := data.CSV[struct{ Year int }](texts(t, map[string]string{"year=9/a": "x\n1\n2\n", "year=10/a": "x\n1\n"}))
-	table, out := sdktest.Run(t, m.Combine(func(a, b value) value { a.Text += b.Text; return a }), source), t.TempDir()
-	_, err := table.Write(t.Context(), out, data.AsCSV)
-	const want = "File,Year,Text,F,ID\na,9,\xfc\xfc,NaN,9007199254740993\na,10,\xfc,NaN,9007199254740993\n"
-	if got := contents(t, out)["part-00000.csv"]; err != nil || got != want {
-		t.Errorf("got %q, %v", got, err)
+	table := sdktest.Run(t, m.Combine(func(a, b value) value { a.Text += b.Text; return a }), source)
+	var got string
+	for row, err := range table.All(t.Context()) {
+		got += fmt.Sprintln(row, err)
 	}
+	const want = "{{a 9} {\xfc\xfc NaN 9007199254740993}} <nil>\n{{a 10} {\xfc NaN 9007199254740993}} <nil>\n"
+	if got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	_, err := table.Write(t.Context(), t.TempDir(), data.AsCSV)
+	wantError(t, err, "column Text has bytes that are not UTF-8")
 	// A reader's type may differ from the writer's.
 	rows := data.Table[key, struct{ ID int64 }](table)
 	if got := fmt.Sprint(read(t, rows.Source())); strings.Count(got, `{"ID":9007199254740993}`) != 2 {

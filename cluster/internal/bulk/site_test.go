@@ -30,7 +30,8 @@ func run(t *testing.T, nodes int, test func(*testing.T, *site)) {
 		}
 		s.ConfigureClients(func(cfg *sdk.ClientConfig) {
 			if s.api == nil {
-				transport := &http.Transport{DialContext: cfg.Dialer}
+				// The node closes an idle connection after two minutes, which would race with a call.
+				transport := &http.Transport{DialContext: cfg.Dialer, IdleConnTimeout: 90 * time.Second}
 				t.Cleanup(transport.CloseIdleConnections)
 				s.api = apiv1connect.NewFanfoldClient(&http.Client{Transport: transport}, "http://"+cfg.Addresses[node])
 			}

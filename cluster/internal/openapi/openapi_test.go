@@ -157,7 +157,7 @@ func TestDocument_IsTrueOfEachCall(t *testing.T) {
 			}
 		}
 	}
-	if plain := 7; calls+plain != len(doc.Paths) { // those under /v1/
+	if plain := 8; calls+plain != len(doc.Paths) { // those under /v1/
 		t.Errorf("%d calls, and %d paths", calls, len(doc.Paths))
 	}
 }
