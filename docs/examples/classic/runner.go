@@ -26,8 +26,8 @@ func (r *runner) jobs() map[string]func() error {
 	shop := Shop{rows[Customer](r, "customers"), rows[Order](r, "orders"), rows[Shipment](r, "items")}
 	points := rows[Point](r, "points").Given(centers.Is(map[int]Point{1: {10.1, 20.3}, 2: {50.7, 60.9}, 3: {90.3, 30.1}}))
 	return map[string]func() error{
-		"terasort":  job(r, TeraSort, lines.To(r.output), printFiles),
-		"filter":    job(r, LargeItems, items.To(r.output), printFiles),
+		"terasort":  job(r, TeraSort, lines.To(r.output+"/terasort"), printFiles),
+		"filter":    job(r, LargeItems, items.To(r.output+"/filter"), printFiles),
 		"distinct":  job(r, Distinct, events, printTable),
 		"top":       job(r, TopUsers, events, printTop),
 		"histogram": job(r, Histogram, events, printTable),
