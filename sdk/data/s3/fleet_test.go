@@ -178,7 +178,8 @@ func (f *fleet) check(job *sdk.Job[[]data.File]) {
 	f.bucket.mu.Lock()
 	defer f.bucket.mu.Unlock()
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(f.bucket.objects)), func(name string) bool {
-		return !strings.HasPrefix(name, "out/")
+		const listOfParts = "out/.new-part-00000.txt-01"
+		return !strings.HasPrefix(name, "out/") || name == listOfParts
 	})
 	for _, name := range names {
 		got = append(got, f.bucket.objects[name]...)
