@@ -12,29 +12,27 @@ import (
 	"testing"
 )
 
-// releasedPaths are the pages and sections that releases refer users to, each with a place that
-// prints its path. A release cannot be changed, so a page that moves must leave a pointer behind.
+// releasedPaths are the pages and sections that 0.9 and later releases refer users to, each with a
+// place that prints its path. A release cannot be changed, so a page that moves must leave a
+// pointer behind.
 var releasedPaths = map[string]string{
-	"alerts.md":                              "the runbook URLs of the alert rules",
-	"decisions/0039-streams-and-prefetch.md": "the documentation of both SDKs",
-	"deploy/kubernetes.md":                   "the Kubernetes manifests",
-	"errors.md":                              "the systemd unit and the Python SDK",
-	"examples/order":                         "fanfold dev",
-	"formats.md":                             "go doc ./sdk/api/versioncheck",
-	"guides/embedding.md":                    "the errors of an embedded node",
-	"guides/functions.md":                    "go doc ./sdk/durable",
-	"guides/parquet.md":                      "go doc ./sdk/data/parquet",
-	"metrics.md":                             "go doc ./sdk",
-	"migrate/celery.md":                      "the errors of the Python SDK",
-	"migrate/hangfire.md":                    "the .NET SDK",
-	"operations.md":                          "the systemd unit and a node that cannot apply an entry",
-	"python.md":                              "the Python SDK",
-	"reference/graphs.md":                    "the TypeScript SDK",
-	"release-notes.md":                       "the description of each release",
-	"security.md":                            "the Kubernetes manifest",
-	"upgrade-older.md":                       "a cluster below version 11",
-	"upgrade.md":                             "fanfold doctor",
-	"webhooks.md":                            "the API definition",
+	"alerts.md":           "the runbook URLs of the alert rules",
+	"errors.md":           "the systemd unit and the Python SDK",
+	"examples/order":      "fanfold dev",
+	"formats.md":          "go doc ./sdk/api/versioncheck",
+	"guides/embedding.md": "the errors of an embedded node",
+	"guides/functions.md": "go doc ./sdk/durable",
+	"metrics.md":          "go doc ./sdk",
+	"migrate/celery.md":   "the errors of the Python SDK",
+	"migrate/hangfire.md": "the .NET SDK",
+	"operations.md":       "the systemd unit and a node that cannot apply an entry",
+	"python.md":           "the Python SDK",
+	"reference/graphs.md": "the TypeScript SDK",
+	"release-notes.md":    "the description of each release",
+	"security.md":         "the Kubernetes manifest",
+	"upgrade-older.md":    "a cluster below version 11",
+	"upgrade.md":          "fanfold doctor",
+	"webhooks.md":         "the API definition",
 
 	"backup.md#a-damaged-data-directory":               "a node that finds damaged data",
 	"backup.md#a-restored-node-is-blocked":             "a node that finds another cluster",

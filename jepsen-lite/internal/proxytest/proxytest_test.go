@@ -34,31 +34,26 @@ func repository(path string) string {
 	return abs
 }
 
-// shipped returns the manual's configuration for nodes without TLS. The package deploytest tests
-// the files of docs/deploy, which are for nodes with a secret.
-func shipped(program string) func(*site) string {
+// shipped returns a configuration of docs/deploy for nodes without TLS. The package deploytest tests
+// those for nodes with a secret.
+func shipped(name string) func(*site) string {
 	return func(s *site) string {
-		page, err := os.ReadFile(repository("docs/reference/older-forms.md"))
+		config, err := os.ReadFile(repository("docs/deploy/" + name))
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		_, rest, found := strings.Cut(string(page), "```"+program+"\n")
-		if !found {
-			s.t.Fatalf("older-forms.md has no configuration for %s", program)
-		}
-		config, _, _ := strings.Cut(rest, "```")
-		return config
+		return string(config)
 	}
 }
 
 var proxies = []proxy{
-	{"haproxy", "http", "7490", "", false, shipped("haproxy"), "restart the proxy"},
+	{"haproxy", "http", "7490", "", false, shipped("haproxy-insecure.cfg"), "restart the proxy"},
 	{"stock nginx", "http", "7481", "", true, func(*site) string {
 		return `upstream ff { server 10.0.0.1:7400; server 10.0.0.2:7400; server 10.0.0.3:7400; }
 			server { listen 7481; location / { proxy_pass http://ff; proxy_http_version 1.1; } }`
 	}, "kill the leader"},
-	{"nginx with a prefix", "http", "7480", "/fanfold", true, shipped("nginx"), ""},
-	{"nginx with TLS and grpc_pass", "https", "7443", "", true, shipped("nginx"), ""},
+	{"nginx with a prefix", "http", "7480", "/fanfold", true, shipped("nginx-insecure.conf"), ""},
+	{"nginx with TLS and grpc_pass", "https", "7443", "", true, shipped("nginx-insecure.conf"), ""},
 	{"a forward to a follower", "http", "7491", "", false, func(s *site) string {
 		return "defaults\n timeout connect 5s\n timeout client 60s\n timeout server 60s\nlisten one\n " +
 			"bind :7491\n server n " + nodeAddress((s.leader()+1)%3) + "\n"
