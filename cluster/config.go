@@ -106,6 +106,9 @@ type Config struct {
 	// node accepts it in place of an admin token, and no other does. Beyond loopback, such a node's
 	// port always requires a token, unless Insecure is set. Default: none.
 	OwnerSecret string
+	// Private says that the node's only clients are in its own process, and have been closed when it
+	// stops. It then gives its connections no grace period.
+	Private bool
 	// BrowserHosts protects a loopback address from DNS rebinding. A browser that connects to it
 	// directly must use an IP address, localhost, the machine's or the advertised name, or one of
 	// these names. If it is empty, the rule holds only while the node requires no credentials.

@@ -57,12 +57,25 @@ func (i *instance) watchHeartbeats(ctx context.Context) {
 			wait = 0
 			continue
 		}
-		// Raft checks at once when its timeout is reduced.
-		i.reloadConfig(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout++; c.ElectionTimeout++ })
-		i.reloadConfig(func(c *raft.ReloadableConfig) {
-			c.HeartbeatTimeout--
-			c.ElectionTimeout = max(c.ElectionTimeout-1, timeout)
-		})
+		i.checkHeartbeatsNow()
+	}
+}
+
+// checkHeartbeatsNow relies on Raft checking at once when its timeout is reduced.
+func (i *instance) checkHeartbeatsNow() {
+	i.reloadConfig(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout++; c.ElectionTimeout++ })
+	i.reloadConfig(func(c *raft.ReloadableConfig) {
+		c.HeartbeatTimeout--
+		c.ElectionTimeout = max(c.ElectionTimeout-1, i.conf.HeartbeatTimeout)
+	})
+}
+
+// electIfSoleVoter starts an election on a node that has no leader to wait for. A new node may be a
+// member that has lost its disk, so it waits if a cluster could know its address: see claimedBy.
+func (i *instance) electIfSoleVoter() {
+	mayBeClaimed := i.node.ClusterID() == "" && !i.node.anyRaftPort
+	if !mayBeClaimed && i.otherVoters() == 0 && i.electionRank("") == 0 {
+		i.checkHeartbeatsNow()
 	}
 }
 

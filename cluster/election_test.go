@@ -59,6 +59,31 @@ func TestMissLeader_AFollowerThatIsCutOffDisturbsNobody(t *testing.T) {
 	})
 }
 
+func TestElection_ASoleVoterWaitsOnlyIfAClusterCouldClaimIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		waits := func(id, raftAddress string) bool {
+			began := time.Now()
+			n := w.start(id, func(c *Config) { c.RaftAddress = raftAddress })
+			w.leader(id)
+			waited := time.Since(began) >= n.cfg.HeartbeatTimeout
+			if err := w.stop(id); err != nil {
+				t.Fatal(err)
+			}
+			return waited
+		}
+		if !waits("n1", "n1:1") {
+			t.Error("a new node with a permanent address has not waited")
+		}
+		if waits("n1", "n1:1") {
+			t.Error("a restarted node has waited")
+		}
+		if waits("n2", "n2:0") {
+			t.Error("a new node without a permanent address has waited")
+		}
+	})
+}
+
 // slowVotes is a stable store whose writes are slow.
 type slowVotes struct {
 	raft.StableStore

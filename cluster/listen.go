@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -34,6 +35,7 @@ func (n *Node) openListeners() (err error) {
 		c.RaftAdvertise = cmp.Or(c.RaftAdvertise, n.peerAddress(p.RaftAddress, c.RaftAddress, n.identity.ListenedRaft))
 		c.APIAdvertise = cmp.Or(c.APIAdvertise, n.peerAddress(p.APIAddress, c.APIAddress, n.identity.ListenedAPI))
 	}
+	n.anyRaftPort = strings.HasSuffix(cmp.Or(c.RaftAdvertise, c.RaftAddress), ":0")
 	n.api = c.APIListener
 	if n.api == nil {
 		if n.api, err = net.Listen("tcp", c.APIAddress); err != nil {
@@ -218,13 +220,20 @@ func (n *Node) serveAPI(ctx context.Context) error {
 		return err
 	case <-ctx.Done():
 	}
-	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
+	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.cfg.gracePeriod())
 	defer cancel()
 	if n.server.Shutdown(grace) != nil {
 		_ = n.server.Close() // only streams whose clients do not read remain
 	}
 	<-failed
 	return nil
+}
+
+func (c *Config) gracePeriod() time.Duration {
+	if c.Private {
+		return 0 // net/http would wait half a second for each stream that has just ended
+	}
+	return 3 * time.Second
 }
 
 // startDrainer makes clients verify this node again when it drops a secret.

@@ -86,6 +86,7 @@ type Node struct {
 
 	raftListener net.Listener // opened by Open, for the first instance
 	self         raft.ServerAddress
+	anyRaftPort  bool // its Raft address is configured with port 0, so it has no permanent one
 
 	clientsMu sync.Mutex
 	clients   map[string]apiv1connect.FanfoldClient // by API address

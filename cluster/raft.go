@@ -150,6 +150,7 @@ func (i *instance) run(ctx context.Context) error {
 	defer stop()
 	led := make(chan struct{})
 	go func() { i.lead(terms); close(led) }()
+	i.electIfSoleVoter()
 	go i.watchLeaderExit(terms)
 	go i.watchHeartbeats(terms)
 	if i.node.logs.Size != nil {

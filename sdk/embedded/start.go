@@ -20,8 +20,6 @@ import (
 const (
 	// nodeID is that of `fanfold dev` too, so each opens the other's directory.
 	nodeID = "n1"
-	// electionDelay is how long the node waits before it elects itself.
-	electionDelay = 100 * time.Millisecond
 	// stallTimeout is long, because no other node would take over from one with a slow disk.
 	stallTimeout = 10 * time.Minute
 	minMemory    = 128 << 20
@@ -59,9 +57,9 @@ func (n *Node) nodeConfig(dir string, cfg Config) cluster.Config {
 	address := n.network.address
 	return cluster.Config{
 		NodeID: nodeID, DataDir: dir, Logger: cfg.Logger, MemoryBytes: cfg.MemoryBytes, WebhookAllow: cfg.WebhookAllow,
-		HeartbeatTimeout: electionDelay, StallTimeout: stallTimeout, Ballast: true, OnFatal: n.halt, Version: "embedded",
+		StallTimeout: stallTimeout, Ballast: true, OnFatal: n.halt, Version: "embedded",
 		APIListener: n.network.listener, APIAdvertise: address, RaftAdvertise: noAddress, BrowserHosts: []string{"localhost"},
-		OwnerSecret: n.ownerSecret, Insecure: cfg.Insecure,
+		OwnerSecret: n.ownerSecret, Insecure: cfg.Insecure, Private: cfg.Listen == "",
 		DialAPI: func(ctx context.Context, address string) (net.Conn, error) {
 			return n.network.dial(ctx, "tcp", address)
 		},

@@ -199,14 +199,14 @@ func devEmbedded(ctx context.Context, a *cli.App, f devFlags, dir string) error 
 		return exit.With(exit.Conflict, "start it with its original --nodes 3 or 5, or choose another --data directory",
 			fmt.Errorf("%s contains the data of a multi-node cluster", dir))
 	}
-	ports, err := child.Ports(2)
+	ports, err := child.Ports(1)
 	if err != nil {
 		return err
 	}
 	if child.Free(cluster.DefaultAPIAddress) {
 		ports[0] = cluster.DefaultAPIAddress
 	}
-	api, raft := cmp.Or(f.api, ports[0]), cmp.Or(f.raft, ports[1])
+	api, raft := cmp.Or(f.api, ports[0]), cmp.Or(f.raft, anyPort)
 	logger, err := cli.NewLogger(a.Err, f.log)
 	if err != nil {
 		return err

@@ -53,10 +53,13 @@ func connectTo(config sdk.ClientConfig) connectFunc {
 	}
 }
 
+// anyPort is the Raft address of a node that no other calls. Such a node starts without a delay.
+const anyPort = "127.0.0.1:0"
+
 // startEmbeddedNode runs a node in this process, with its data in dir. It returns a client of the
 // node, and a function that stops both.
 func startEmbeddedNode(ctx context.Context, a *cli.App, dir string) (*sdk.Client, func() error, error) {
-	ports, err := child.Ports(2)
+	ports, err := child.Ports(1)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -65,7 +68,8 @@ func startEmbeddedNode(ctx context.Context, a *cli.App, dir string) (*sdk.Client
 		return nil, nil, err
 	}
 	node, err := cluster.Open(cluster.Config{
-		NodeID: "n1", DataDir: dir, APIAddress: ports[0], RaftAddress: ports[1], Logger: logger, Version: a.Version,
+		NodeID: "n1", DataDir: dir, APIAddress: ports[0], RaftAddress: anyPort, Private: true,
+		Logger: logger, Version: a.Version,
 	})
 	if errors.Is(err, cluster.ErrInUse) {
 		return nil, nil, exit.With(exit.Conflict, "wait for it to finish",
@@ -79,7 +83,7 @@ func startEmbeddedNode(ctx context.Context, a *cli.App, dir string) (*sdk.Client
 	go func() { ended <- errors.Join(node.Run(working), node.Close()) }()
 	var client *sdk.Client
 	if err = checkResumable(ctx, node, dir, ended); err == nil {
-		client, err = sdk.NewClient(sdk.ClientConfig{Addresses: ports[:1]})
+		client, err = sdk.NewClient(sdk.ClientConfig{Addresses: ports})
 	}
 	if err != nil {
 		stop()
