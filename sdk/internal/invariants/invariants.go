@@ -1,6 +1,14 @@
-// Package invariants has a setting of package sdktest that only the SDK's own tests may change.
+// Package invariants decides whether the nodes of package sdktest check their whole state after each
+// log entry. That finds bugs of Fanfold, not of an application, and makes a test many times slower.
 package invariants
 
-// Skip makes package sdktest start nodes that do not check their whole state after each log entry.
-// Tests of large states set it.
-var Skip bool
+import "runtime/debug"
+
+// Skip turns the checks off. It starts as false only in Fanfold's own tests, of which those with
+// large states set it.
+var Skip = !isOwnTest()
+
+func isOwnTest() bool {
+	build, ok := debug.ReadBuildInfo()
+	return ok && build.Main.Path == "github.com/fanfold/fanfold"
+}
