@@ -45,9 +45,41 @@ func TestRetention_KeepsChildrenUntilTheirParentHasSucceeded(t *testing.T) {
 				d.wantExists(true, d.jobOf["do1"], d.jobOf["do2"])
 			}
 			d.finish("last0")
-			d.wait(hour)
+			d.wait(day)
 			d.wantExists(false, d.jobOf["do1"], d.jobOf["do2"])
 		})
+	}
+}
+
+func TestRetention_ChecksTheOldChildrenOfARunningJobDaily(t *testing.T) {
+	for _, c := range []struct {
+		version    uint32
+		isRunning  bool
+		wantChecks int
+	}{
+		{version: meta.Version11, isRunning: true, wantChecks: 48},
+		{version: meta.VersionRareRechecks, isRunning: true, wantChecks: 2},
+		{version: meta.VersionRareRechecks, isRunning: false, wantChecks: 48},
+	} {
+		d := newDriver(t, c.version)
+		d.do(fsmtest.SetQ(&fsmpb.SetQueue{
+			Queue: "default", Success: &fsmpb.Retention{AgeMs: 1000}, Failure: &fsmpb.Retention{AgeMs: 100 * day},
+		}))
+		middle := parent(t, dag.StepJobs, plainGraph(t), dag.Options{}, false)
+		d.do(fsmtest.Submit("a", parent(t, dag.StepJob, middle, dag.Options{}, true), `[1]`))
+		d.finish("do1")
+		if !c.isRunning {
+			d.fail("last0")
+		}
+		d.wait(10 * day)
+		checks := map[string]bool{} // each one rewrites the record
+		for range 48 {
+			checks[string(d.M.Stored().Get(record.KeyJob(d.jobOf["do1"])))] = true
+			d.wait(hour)
+		}
+		if len(checks) != c.wantChecks {
+			t.Errorf("%+v: got %d checks in two days", c, len(checks))
+		}
 	}
 }
 
@@ -91,7 +123,7 @@ func TestRetention_AChildGoesAfterContinueAsNew(t *testing.T) {
 	d.wait(2 * day)
 	d.wantExists(true, d.jobOf["do1"])
 	d.finish("last1")
-	d.wait(hour)
+	d.wait(day)
 	d.wantExists(false, d.jobOf["do1"])
 }
 

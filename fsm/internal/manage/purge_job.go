@@ -100,12 +100,28 @@ func FirePurge(t *txn.Tx, id record.JobID) {
 const (
 	minRecheckMS = 10_000
 	maxRecheckMS = 3_600_000
+	// While an ancestor runs, the interval keeps growing, as this fraction of the job's age, up to
+	// maxChildRecheckMS.
+	childRecheckDivisor = 8
+	maxChildRecheckMS   = 24 * 3_600_000
 )
 
 // RecheckAt returns when to check again whether an ended job is still needed. The interval grows
-// with the job's age, so a parent that waits for months costs one check per child and hour.
+// with the job's age, and is also how long the job may outlive its need. Each check is a write, so
+// the children of a million functions that wait for months cannot have one every hour.
 func RecheckAt(t *txn.Tx, j *job.Job) int64 {
-	return t.Now + min(max(t.Now-j.FinishedMS, minRecheckMS), maxRecheckMS)
+	age := t.Now - j.FinishedMS
+	interval := min(max(age, minRecheckMS), maxRecheckMS)
+	longer := min(age/childRecheckDivisor, maxChildRecheckMS)
+	if longer > interval && t.Since(meta.VersionRareRechecks) && hasRunningAncestor(t, j) {
+		interval = longer
+	}
+	return t.Now + interval
+}
+
+func hasRunningAncestor(t *txn.Tx, j *job.Job) bool {
+	p, _ := workflow.Parent(t, j)
+	return p != nil && (!p.State.Ended() || hasRunningAncestor(t, p))
 }
 
 // StillNeeded reports whether retention must keep an ended job: it is being compensated, it holds

@@ -199,6 +199,8 @@ const (
 
 	VersionFinished     = Version12 // MarkFinished and TimeOutTask.stalled_ms
 	VersionRestartCheck = Version12 // a restarted node may ask for the hash of a range
+
+	VersionRareRechecks = Version12 // retention checks the old children of a running job less often
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later
