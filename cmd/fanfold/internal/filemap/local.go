@@ -74,7 +74,7 @@ func (e *localExecutor) start(ctx context.Context, _ string) {
 	worker := sdk.NewWorker(e.client, sdk.WorkerConfig{
 		Queues:       map[string]int{e.queue: e.runner.Parallel},
 		DrainTimeout: 2 * killAfter,
-		Prefetch:     sdk.NoPrefetch,
+		Prefetch:     e.prefetch(),
 		Logger:       slog.New(connectionWarnings{slog.Default().Handler()}),
 	})
 	worker.Register(e.workflow(sdk.StepName("run"), sdk.RunAll()))
@@ -85,6 +85,15 @@ func (e *localExecutor) start(ctx context.Context, _ string) {
 		}
 		e.worker <- err
 	}()
+}
+
+// prefetch keeps a slot from idling while the outcome of its short command is committed. A prefetched
+// command may be overtaken, or start after enough have succeeded, so some runs must do without.
+func (e *localExecutor) prefetch() int {
+	if r := e.runner; r.Parallel > 1 && r.Need == (Amount{}) {
+		return r.Parallel
+	}
+	return sdk.NoPrefetch
 }
 
 func (e *localExecutor) stop() error {
