@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"time"
 	"unsafe"
 
 	meta "github.com/parquet-go/parquet-go/format"
@@ -84,21 +85,28 @@ func (c *cursor) take() int {
 
 // advance is take for an entry that is known to have a value.
 func (c *cursor) advance() int {
-	i := c.value
+	i := c.index()
 	c.entry++
 	c.value++
-	if c.indexed {
-		return int(c.indexes[i])
-	}
 	return i
+}
+
+// index returns the index of the next value.
+func (c *cursor) index() int {
+	if c.indexed {
+		return int(c.indexes[c.value])
+	}
+	return c.value
 }
 
 // shortcut returns a decoder like general, which needs one call instead of five for the commonest
 // types in a page without nulls.
 func (c *cursor) shortcut(t reflect.Type, general decoder) decoder {
 	isInt64 := t == reflect.TypeFor[int64]() || (t == reflect.TypeFor[int]() && t.Size() == 8)
+	isDouble := t == reflect.TypeFor[float64]() && c.leaf.kind == kindFloat && c.leaf.width == 8
+	isMicroseconds := c.leaf.kind == kindTimestamp && c.leaf.unit == time.Microsecond && c.leaf.width == 8
 	switch {
-	case isInt64 && c.leaf.kind == kindInt:
+	case (isInt64 && c.leaf.kind == kindInt) || isDouble: // both are copied bit for bit
 		narrow := c.leaf.width == 4
 		return func(to unsafe.Pointer) {
 			switch {
@@ -109,6 +117,20 @@ func (c *cursor) shortcut(t reflect.Type, general decoder) decoder {
 			default:
 				*(*uint64)(to) = binary.NativeEndian.Uint64(c.fixed[8*c.advance():])
 			}
+		}
+	case t == timeType && isMicroseconds:
+		return func(to unsafe.Pointer) {
+			if c.entry >= c.dense {
+				general(to)
+				return
+			}
+			micros := binary.NativeEndian.Uint64(c.fixed[8*c.index():])
+			if micros >= lastSecond*1e6 { // before 1970, or possibly out of range
+				general(to)
+				return
+			}
+			c.advance()
+			*(*time.Time)(to) = time.UnixMicro(int64(micros)).UTC()
 		}
 	case t == stringType && c.leaf.kind == kindString && c.leaf.physical == meta.ByteArray:
 		return func(to unsafe.Pointer) {
