@@ -151,6 +151,7 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	s.signalTypes.Note(eng, welcome.Key, hello)
 	s.noteHello(welcome.Session, hello)
 	w := &workerConn{s: s, out: out, items: hello.GetItems(), beat: make(chan struct{}, 1)}
+	w.keepsInputs = hello.GetKeepsInputs()
 	if announcement != nil && welcome.Resumed && !s.host.Machine().SessionAnnounced(welcome.Session) {
 		w.unannounced = announcement
 	}
@@ -187,6 +188,7 @@ type workerConn struct {
 	stalled bool          // a send has timed out; owned by the sending goroutine
 	slow    *slowMessage  // nil unless it is a stream
 
+	keepsInputs bool            // see apiv1.Hello
 	unannounced *fsmpb.Announce // of a session from before cluster version 5; usually nil
 }
 
@@ -450,6 +452,10 @@ func (s *server) withDeclaredQueues(w *apiv1.Worker) *apiv1.Worker {
 // errorUnreadableInput is the error type of a task whose input the leader could not read.
 const errorUnreadableInput = "fanfold.UnreadableInput"
 
+// maxResentInput is the largest input that goes again to a worker that probably has it. Up to this
+// size, sending it costs much less than the request that follows a wrong guess.
+const maxResentInput = 32 << 10
+
 // grantInput reads the input of a granted task. A panic over one job's records must not end the
 // stream, because the worker would reconnect and be sent the same task.
 func (w *workerConn) grantInput(m *fsm.Machine, g *fsm.Grant) (input []byte, large bool, err error) {
@@ -460,6 +466,9 @@ func (w *workerConn) grantInput(m *fsm.Machine, g *fsm.Grant) (input []byte, lar
 			err = fmt.Errorf("%w: internal error; the leader's log has the details", fsm.ErrUnreadableInput)
 		}
 	}()
+	if g.Parked && w.keepsInputs {
+		return m.GrantInput(g, maxResentInput)
+	}
 	return m.GrantInput(g, convert.InlineMax)
 }
 

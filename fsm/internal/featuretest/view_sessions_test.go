@@ -22,7 +22,7 @@ func TestLeases_RepeatTheGrantsOfApply(t *testing.T) {
 	inputs := []string{"Input", "InputKey", "Items", "Large"}
 	// These need schedules, sagas, functions, failures or conditions on a result.
 	unset := []string{"Schedule", "TickMS", "TickZone", "Undone", "Paired", "StepUndone",
-		"Journal", "Crashes", "Saved", "Open"}
+		"Journal", "Parked", "Crashes", "Saved", "Open"}
 	seen := map[string]bool{}
 	h := fsmtest.NewHarness(t)
 	open := fsmtest.OpenWorker("w", 100, "t", "u")

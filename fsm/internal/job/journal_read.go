@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/dag"
@@ -102,6 +103,14 @@ const parkedMS = 2000
 // probably still has the function in memory. A wrong guess costs the worker one more request.
 func (h *Journal) LikelyInMemory(r Reader, step record.TaskRef, session uint64, nowMS int64) bool {
 	return h.Seen == session && h.Count > 1 && h.Count <= shortJournal && len(h.Awaited) > 0 && nowMS-ReadEntry(r, step, h.Count).StartedMS < parkedMS
+}
+
+// LikelyParked is LikelyInMemory for a journal of any length. It looks only at the excerpt, which
+// may be nil, because a further read would change the cost of old log entries.
+func (h *Journal) LikelyParked(x *Excerpt, session uint64, nowMS int64) bool {
+	return x != nil && h.Seen == session && slices.ContainsFunc(x.Entries, func(e NumberedEntry) bool {
+		return nowMS-e.StartedMS < parkedMS
+	})
 }
 
 // Wait describes what a suspended function waits for.

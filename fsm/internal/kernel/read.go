@@ -237,34 +237,34 @@ func (m *Machine) LoadInputs(grants []txn.Grant, max int) (err error) {
 
 // GrantInput returns the input of a new grant. If the input exceeds max bytes, it sets large
 // instead. It is cheaper than TaskInputBytes, to which it falls back only if the grant has neither
-// the input nor the key of a committed inline value.
+// the input nor the key of a committed value that is inline or too large.
 func (m *Machine) GrantInput(g *txn.Grant, max int) (doc []byte, large bool, err error) {
 	if g.Large && max <= job.MaxInline {
 		return nil, true, nil // known without reading the input
 	}
-	if doc, err = m.storedInput(g); err != nil {
+	stored, err := m.storedInput(g)
+	switch {
+	case err != nil:
 		return nil, false, err
-	}
-	if doc == nil {
+	case stored.Size() > uint64(max):
+		return nil, true, nil
+	case stored.Inline == nil:
 		return m.TaskInputBytes(g.Task, max)
 	}
-	if len(doc) > max {
-		return nil, true, nil
-	}
-	return doc, false, nil
+	return stored.Inline, false, nil
 }
 
-func (m *Machine) storedInput(g *txn.Grant) (doc []byte, err error) {
+func (m *Machine) storedInput(g *txn.Grant) (v job.Value, err error) {
 	defer record.Catch(&err)
 	if g.Input != nil || g.InputKey == nil {
-		return g.Input, nil
+		return job.Value{Inline: g.Input}, nil
 	}
 	if err := m.Readers.Enter(); err != nil {
-		return nil, err
+		return v, err
 	}
 	defer m.Readers.Leave()
 	if b := m.reads.Get(g.InputKey); b != nil {
-		doc = job.StoredValue(g.InputKey, b).Inline
+		v = job.StoredValue(g.InputKey, b)
 	}
-	return doc, nil
+	return v, nil
 }

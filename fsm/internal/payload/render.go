@@ -117,27 +117,27 @@ func SubmittedInput(t *txn.Tx, c *fsmpb.SubmitJob) (doc []byte, ok bool) {
 	return doc, err == nil
 }
 
-// GrantInput locates the input of a task that is being granted, without reading the store. doc is
+// GrantInput locates the input of a task that is being granted, without reading the store. v is
 // the input if it is in memory: in the job's record, in the write buffer because it was just
 // submitted or returned by the previous step, or cached for a function. key is where the input is
-// stored, if it equals a stored value. If both are nil, the input has to be rendered.
-func GrantInput(t *txn.Tx, j *job.Job, ref record.TaskRef) (doc, key []byte) {
+// stored, if it equals a stored value. If both are empty, the input has to be rendered.
+func GrantInput(t *txn.Tx, j *job.Job, ref record.TaskRef) (v job.Value, key []byte) {
 	sp := &j.Plan.Steps[ref.Step]
 	e := &sp.Step.Input
 	switch {
 	case !sp.Plain() || j.InputChanged:
-		return nil, nil
+		return v, nil
 	case e.Op == dag.OpInput && j.Input != nil:
-		return job.DecodeValue(j.Input).Inline, nil
+		return job.DecodeValue(j.Input), nil
 	case e.Op == dag.OpInput:
 		key = record.KeyInput(j.ID)
 	case e.Op == dag.OpStep && j.Plan.Steps[e.StepID()].Plain() && !j.Plan.Steps[e.StepID()].Opts.Settled:
 		key = record.KeyResult(j.Ref(uint32(e.StepID())))
 	default:
-		return nil, nil
+		return v, nil
 	}
 	if value := t.InMemory(key); value != nil {
-		doc = job.StoredValue(key, value).Inline
+		v = job.StoredValue(key, value)
 	}
-	return doc, key
+	return v, key
 }

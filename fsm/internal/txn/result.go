@@ -133,6 +133,8 @@ type Grant struct {
 	MaxAttempts uint32 // of the retry policy
 	// Journal is set for a durable function that has one.
 	Journal *job.Excerpt
+	// Parked means that the worker probably still has that function in memory.
+	Parked bool
 	// Input is the task's input, if Apply had it in memory. If it is nil, kernel.Machine.GrantInput
 	// reads it.
 	Input []byte

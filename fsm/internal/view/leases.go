@@ -79,16 +79,18 @@ func (v View) grant(session uint64, f record.Fence, l *dispatch.Lease, queue str
 	}
 	var journal *job.Excerpt
 	var stepUndone map[string]uint32
+	var parked bool
 	if s.Function() {
 		h := job.ReadJournal(v.Disk, l.Ref)
 		journal = job.ReadExcerpt(v.Disk, l.Ref, h, false)
+		parked = h.LikelyParked(journal, session, v.State.NowMS)
 		stepUndone = j.ReadCarried(v.Disk, l.Ref.Step, h).StepKeys()
 	}
 	return txn.Grant{
 		Session: session, Fence: f, Task: l.Ref, Kind: kind, Step: s.Name, Workflow: g.Name, Queue: queue,
 		Attempt: tk.Attempts + 1, Crashes: tk.Crashes, MaxAttempts: s.Options.WithDefaults().Retry.MaxAttempts,
 		TimeoutMS: s.Options.TimeoutMS, HardTimeoutMS: s.Options.HardTimeoutMS, HeartbeatMS: s.Options.HeartbeatMS,
-		Saved: tk.Saves > 0, Journal: journal, Headers: j.Opts.GetHeaders(),
+		Saved: tk.Saves > 0, Journal: journal, Parked: parked, Headers: j.Opts.GetHeaders(),
 		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: g.Decides(dag.StepID(l.Ref.Step)),
 		Undone: j.TimesUndone(v.Disk, l.Ref.Step, s), AtMostOnce: s.Options.AtMostOnce,
 		V12Rules: j.Steps[l.Ref.Step].V12Rules, Paired: s.Undo != nil, TickZone: j.Opts.GetTickZone(),

@@ -158,6 +158,7 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head headcache.Item, 
 	gr.Large = input == nil && created
 	if journal != nil {
 		gr.Journal = job.ReadExcerpt(t, ref, journal, journal.LikelyInMemory(t, ref, tk.Session, t.Now))
+		gr.Parked = journal.LikelyParked(gr.Journal, tk.Session, t.Now)
 		if t.Since(meta.VersionAnswers) {
 			gr.StepUndone = j.ReadCarried(t, ref.Step, journal).StepKeys()
 		}
@@ -166,7 +167,10 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head headcache.Item, 
 		}
 	}
 	if input == nil {
-		gr.Input, gr.InputKey = payload.GrantInput(t, j, ref)
+		known, key := payload.GrantInput(t, j, ref)
+		gr.Input = known.Inline
+		gr.InputKey = key
+		gr.Large = gr.Large || known.Size() > job.MaxInline
 	}
 	if t.Result.Grants == nil { // under load, most commands free a slot that is granted again
 		t.Result.Grants = make([]txn.Grant, 0, min(len(t.Result.Answers), max(1+int(g.Free()), fleetGrants)))

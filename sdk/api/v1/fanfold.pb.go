@@ -3694,8 +3694,11 @@ type Hello struct {
 	Signals string `protobuf:"bytes,94,opt,name=signals,proto3" json:"signals,omitempty"`
 	// For the held attempts that have appended to output streams. If a restore has lost some of those
 	// appends, the session is not resumed, so that no task succeeds without its values.
-	Appends       []*AppendCount `protobuf:"bytes,95,rep,name=appends,proto3" json:"appends,omitempty"`
-	AcceptsDrain  bool           `protobuf:"varint,96,opt,name=accepts_drain,json=acceptsDrain,proto3" json:"accepts_drain,omitempty"` // the worker knows the cause DRAIN of a Revoke
+	Appends      []*AppendCount `protobuf:"bytes,95,rep,name=appends,proto3" json:"appends,omitempty"`
+	AcceptsDrain bool           `protobuf:"varint,96,opt,name=accepts_drain,json=acceptsDrain,proto3" json:"accepts_drain,omitempty"` // the worker knows the cause DRAIN of a Revoke
+	// The worker keeps the input of a function that waits in its memory. When such a function resumes,
+	// the node may mark its input as large instead of sending it again.
+	KeepsInputs   bool `protobuf:"varint,97,opt,name=keeps_inputs,json=keepsInputs,proto3" json:"keeps_inputs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3859,6 +3862,13 @@ func (x *Hello) GetAppends() []*AppendCount {
 func (x *Hello) GetAcceptsDrain() bool {
 	if x != nil {
 		return x.AcceptsDrain
+	}
+	return false
+}
+
+func (x *Hello) GetKeepsInputs() bool {
+	if x != nil {
+		return x.KeepsInputs
 	}
 	return false
 }
@@ -6241,7 +6251,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12)\n" +
 	"\x05lines\x18\x03 \x03(\v2\x13.fanfold.v1.LogLineR\x05lines\x12\x18\n" +
-	"\adropped\x18\x04 \x01(\rR\adropped\"\xaf\x05\n" +
+	"\adropped\x18\x04 \x01(\rR\adropped\"\xd2\x05\n" +
 	"\x05Hello\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12%\n" +
 	"\x04held\x18\x02 \x03(\v2\x11.fanfold.v1.FenceR\x04held\x12\x1c\n" +
@@ -6261,7 +6271,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x13reports_lost_leases\x18] \x01(\bR\x11reportsLostLeases\x12\x18\n" +
 	"\asignals\x18^ \x01(\tR\asignals\x121\n" +
 	"\aappends\x18_ \x03(\v2\x17.fanfold.v1.AppendCountR\aappends\x12#\n" +
-	"\raccepts_drain\x18` \x01(\bR\facceptsDrain\x1a9\n" +
+	"\raccepts_drain\x18` \x01(\bR\facceptsDrain\x12!\n" +
+	"\fkeeps_inputs\x18a \x01(\bR\vkeepsInputs\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"r\n" +

@@ -912,6 +912,18 @@ func (m *Hello) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.KeepsInputs {
+		i--
+		if m.KeepsInputs {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x6
+		i--
+		dAtA[i] = 0x88
+	}
 	if m.AcceptsDrain {
 		i--
 		if m.AcceptsDrain {
@@ -3154,6 +3166,9 @@ func (m *Hello) SizeVT() (n int) {
 		}
 	}
 	if m.AcceptsDrain {
+		n += 3
+	}
+	if m.KeepsInputs {
 		n += 3
 	}
 	n += len(m.unknownFields)
@@ -6655,6 +6670,26 @@ func (m *Hello) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				}
 			}
 			m.AcceptsDrain = bool(v != 0)
+		case 97:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field KeepsInputs", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.KeepsInputs = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

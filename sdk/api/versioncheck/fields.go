@@ -62,6 +62,10 @@ var Fields = NewTable(
 		Feature: "a worker that sends it has seen the version",
 	},
 	Row{
+		Fields: []string{"Hello.keeps_inputs"}, Since: 12, Before: Pass,
+		Feature: "an older node sends the input again",
+	},
+	Row{
 		Fields: []string{"HashStateRequest.one_range"}, Since: 12, Before: Reject,
 		Feature: "the hash of one range",
 	},

@@ -19,6 +19,8 @@ const (
 	maxGrace      = time.Minute
 	// maxParked limits the parked executions of a worker. The oldest makes room.
 	maxParked = 4096
+	// maxInputBytes limits the inputs that are kept with them. Further ones are downloaded again.
+	maxInputBytes = 64 << 20
 )
 
 func graceOf(entries int) time.Duration {
@@ -32,12 +34,28 @@ type taskKey struct {
 	step uint32
 }
 
+func keyOf(task *apiv1.Assignment) taskKey { return taskKey{task.GetJob(), task.GetTask().GetStep()} }
+
 // parking is one stay of an execution in the cache.
 type parking struct {
 	x       *Execution
 	element *list.Element
 	ready   chan struct{} // closed when the cluster has what the execution has written
 	resumed chan struct{} // closed when the execution has its next turn
+	input   []byte        // see Host.Input; nil if the cache had no room for it
+
+	id, written uint64 // of the journal; set before ready is closed
+}
+
+// fits waits until the execution is parked, and reports whether it can continue a task's journal.
+func (p *parking) fits(ctx context.Context, now *apiv1.JournalExcerpt) bool {
+	select {
+	case <-p.ready:
+		return p.x.ctx.Err() == nil && p.id == now.GetId() && p.written <= now.GetCount()
+	case <-p.x.ctx.Done():
+	case <-ctx.Done():
+	}
+	return false
 }
 
 // Cache holds the parked executions of a worker. The zero value is ready for use.
@@ -46,6 +64,8 @@ type Cache struct {
 	byTask map[taskKey]*parking
 	byAge  list.List // of *parking, oldest first
 	closed bool
+
+	inputBytes int // the sum over the parkings
 }
 
 // put parks an execution that is about to end its attempt. It must be called before the write that
@@ -65,6 +85,10 @@ func (c *Cache) put(x *Execution) *parking {
 	if len(c.byTask) >= maxParked {
 		c.evict(c.byAge.Front().Value.(*parking))
 	}
+	if input := x.host().Input(); c.inputBytes+len(input) <= maxInputBytes {
+		p.input = input
+		c.inputBytes += len(input)
+	}
 	c.byTask[x.key], p.element = p, c.byAge.PushBack(p)
 	if c.closed {
 		c.evict(p)
@@ -81,6 +105,7 @@ func (c *Cache) evict(p *parking) {
 func (c *Cache) remove(p *parking) {
 	delete(c.byTask, p.x.key)
 	c.byAge.Remove(p.element)
+	c.inputBytes -= len(p.input)
 }
 
 // drop evicts an execution unless an attempt has taken it.
@@ -103,17 +128,22 @@ func (c *Cache) take(ctx context.Context, key taskKey, now *apiv1.JournalExcerpt
 	if p == nil {
 		return nil
 	}
-	x := p.x
-	select {
-	case <-p.ready:
-		if x.ctx.Err() == nil && x.id == now.GetId() && x.written <= now.GetCount() {
-			return x
-		}
-	case <-x.ctx.Done():
-	case <-ctx.Done():
+	if !p.fits(ctx, now) {
+		p.x.cancel(errEvicted)
+		return nil
 	}
-	x.cancel(errEvicted)
-	return nil
+	return p.x
+}
+
+// Input returns what Host.Input has returned for the execution that an assignment resumes, or nil.
+func (c *Cache) Input(ctx context.Context, task *apiv1.Assignment) []byte {
+	c.mu.Lock()
+	p := c.byTask[keyOf(task)]
+	c.mu.Unlock()
+	if p == nil || !p.fits(ctx, task.GetJournal()) {
+		return nil
+	}
+	return p.input
 }
 
 // Close ends all parked executions, now and in the future.
@@ -149,6 +179,8 @@ func (x *Execution) park(w *apiv1.JournalWrite, o Outcome, atLeast time.Duration
 	t.over = true
 	x.mu.Unlock()
 	t.finish(o)
+	p.id = x.id
+	p.written = x.written
 	close(p.ready)
 	timer := time.AfterFunc(grace, func() { x.cache.drop(p) })
 	defer timer.Stop()

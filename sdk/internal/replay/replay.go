@@ -14,6 +14,8 @@ import (
 // Host is one attempt of a function's task, on a worker.
 type Host interface {
 	Assignment() *apiv1.Assignment
+	// Input returns the task's input, which the cache keeps for the next attempt. Nobody modifies it.
+	Input() []byte
 	// Strict reports whether the function holds its job when it does not fit; see fit.go.
 	Strict() bool
 	// ClusterVersion returns the version that came with the latest assignment.
@@ -132,7 +134,7 @@ type Execution struct {
 func Run(ctx context.Context, host Host, cache *Cache, input []byte, handler Handler) Outcome {
 	t := &turn{ctx: ctx, host: host, done: make(chan Outcome, 1)}
 	task := host.Assignment()
-	key := taskKey{task.GetJob(), task.GetTask().GetStep()}
+	key := keyOf(task)
 	x := cache.take(ctx, key, task.GetJournal())
 	resumed := x != nil
 	if !resumed {

@@ -66,6 +66,7 @@ type Attempt struct {
 	commits    txtracker.Lazy         // of package outbox; each step of a function has its own
 
 	function    atomic.Pointer[functionAttempt] // set once its durable function runs
+	keptInput   []byte                          // that function's input; see loadInput
 	compensated bool                            // that function has recorded a compensation since its dispatch
 	hardTimeout *time.Timer                     // nil if it has none
 
@@ -127,23 +128,9 @@ func (a *Attempt) do() (result []byte, err error) {
 	if task == nil {
 		return nil, errUnknownTask
 	}
-	input := a.msg.Input
-	if a.msg.Large {
-		what := &apiv1.ReadValueRequest{Id: a.msg.Job, What: &apiv1.ReadValueRequest_Task{Task: a.msg.Task}}
-		if input, err = a.session.client.ReadValue(a.ctx, what); err != nil {
-			err = fmt.Errorf("read the input: %w", err)
-			// If the cluster itself cannot read the input, a released task would come back forever.
-			if code, _ := w.Errors.RejectionCode(err); code == "INTERNAL" {
-				return nil, err
-			}
-			pauseAfterRejection(a.ctx) // the task may come straight back to this worker
-			return nil, &transferError{err: err}
-		}
-	}
-	a.msg.Input = nil                         // let the handler's copy be the only reference
-	a.session.client.Retain(a.msg.Job, input) // it may come from another job, as in a fork
-	if input, err = a.session.client.Unseal(input); err != nil {
-		return nil, err // another worker may have the key
+	input, err := a.loadInput()
+	if err != nil {
+		return nil, err
 	}
 	result, err = task.Run(a.ctx, input)
 	if err = a.EndOutput(err); err != nil {

@@ -35,7 +35,7 @@ func (hs *handshake) hello() *apiv1.Hello {
 	h := &apiv1.Hello{
 		Namespace: s.client.Namespace(), Worker: cfg.Name, TtlMs: cfg.LeaseTTL.Milliseconds(),
 		Slots: uint32(cfg.Slots), Strict: cfg.Strict, Version: cfg.Version, Signals: cfg.Signals(),
-		Items: true, Isolate: true, ReportsLostLeases: true, AcceptsDrain: true,
+		Items: true, Isolate: true, ReportsLostLeases: true, AcceptsDrain: true, KeepsInputs: true,
 		Labels: map[string]string{rulesLabel: "12"},
 	}
 	maps.Copy(h.Labels, cfg.Labels)
