@@ -61,9 +61,28 @@ func onLeader[Q, R any](ctx context.Context, s *server, req *Q, there method[Q, 
 		timed.ObserveRequest(strings.TrimSuffix(string(proto.MessageName(msg).Name()), "Request"), time.Since(began))
 	}
 	if err != nil {
-		return nil, s.fail(err)
+		return nil, retryableIfRead(msg, s.fail(err))
 	}
 	return res, nil
+}
+
+// retryableIfRead applies retryableRead if msg is the request of a call that the role read may
+// make, because none of those changes anything.
+func retryableIfRead(msg proto.Message, err error) error {
+	if policyByRequest[proto.MessageName(msg)].roles.Has(fsm.RoleRead) {
+		return retryableRead(err)
+	}
+	return err
+}
+
+// retryableRead converts the error of a read. A read has no effect whose outcome could be unknown,
+// and callers would take that code for a reason not to repeat it.
+func retryableRead(err error) error {
+	if connect.CodeOf(err) != wireCodes[convert.CodeOutcomeUnknown] {
+		return err
+	}
+	return wireError(&apiv1.ErrorInfo{Code: convert.CodeNoLeader, RetryAfterMs: noLeaderRetryMS,
+		Message: "the leader changed or became unreachable during the read; try again"})
 }
 
 // serveRead answers a unary read from a view of the state. The read is linearizable on the leader,
@@ -86,12 +105,13 @@ func serveRead[Q any, R any](ctx context.Context, s *server, req *Q, stale bool,
 		}
 		return res, nil
 	}
-	return onLeader(ctx, s, req, there, func(ctx context.Context, eng *engine.Engine, q *Q) (*R, error) {
+	res, err := onLeader(ctx, s, req, there, func(ctx context.Context, eng *engine.Engine, q *Q) (*R, error) {
 		if _, err := eng.ReadIndex(ctx); err != nil {
 			return nil, err
 		}
 		return withView(ctx, s, q, read)
 	})
+	return res, retryableRead(err) // some reads, such as that of the tokens, need a higher role
 }
 
 // withView calls read with a view whose scans stop when ctx is done.
@@ -180,7 +200,7 @@ func forward[Q, R any](ctx context.Context, s *server, req *Q, there method[Q, R
 	}
 	res, err := there(s.peers.client(leader), call, req)
 	if err != nil {
-		return nil, s.forwardFailed(ctx, leader, err)
+		return nil, retryableIfRead(any(req).(proto.Message), s.forwardFailed(ctx, leader, err))
 	}
 	return res, nil
 }

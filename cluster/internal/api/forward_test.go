@@ -144,4 +144,12 @@ func TestForward_AConnectionThatBreaksLeavesTheOutcomeUnknown(t *testing.T) {
 	w.follower.leader.Store(&deaf)
 	_, err = w.other.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: "x"})
 	wantCode(t, err, "OUTCOME_UNKNOWN")
+
+	// A read has no effect, so it can always be repeated.
+	_, err = w.other.ListJobs(t.Context(), &apiv1.ListJobsRequest{})
+	wantCode(t, err, "NO_LEADER")
+	_, err = w.other.GetJob(t.Context(), &apiv1.GetJobRequest{Id: "x"})
+	wantCode(t, err, "NO_LEADER")
+	_, err = w.other.ListTokens(t.Context(), &apiv1.ListTokensRequest{})
+	wantCode(t, err, "NO_LEADER")
 }

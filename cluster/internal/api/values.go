@@ -73,7 +73,7 @@ func (s *server) ReadValue(
 	if err := s.authorize(ctx, req); err != nil {
 		return s.fail(err)
 	}
-	return s.fail(s.readValue(ctx, req, isForwarded(ctx), frameWriter{stream}))
+	return retryableRead(s.fail(s.readValue(ctx, req, isForwarded(ctx), frameWriter{stream})))
 }
 
 // readValueAtLeader is readValue on a follower.
