@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -13,14 +14,19 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // maxFileBytes exceeds the size of any valid input file: the largest value is 64 MiB, or twice that
 // in UTF-16.
 const maxFileBytes = 256 << 20
 
+// maxPlainBytes is the limit for a text that needs no conversion: the largest value, and some white
+// space around it.
+const maxPlainBytes = wire.MaxValue + 64<<10
+
 // ReadFile reads a file, or standard input for "-". limit describes the size limit of the contents,
-// for the error about a file over maxFileBytes.
+// for the error about a file that is too large.
 func (a *App) ReadFile(name, limit string) ([]byte, error) {
 	tooLarge := func(size string) error {
 		return exit.With(exit.Usage, "nothing was stored", fmt.Errorf("%s is %s bytes; %s", FileName(name), size, limit))
@@ -37,9 +43,14 @@ func (a *App) ReadFile(name, limit string) ([]byte, error) {
 		}
 		in = file
 	}
-	raw, err := io.ReadAll(io.LimitReader(in, maxFileBytes+1))
-	if err == nil && len(raw) > maxFileBytes {
-		return nil, tooLarge(fmt.Sprint("more than ", maxFileBytes))
+	most := maxPlainBytes
+	raw, err := io.ReadAll(io.LimitReader(in, maxPlainBytes+1))
+	if err == nil && len(raw) > most && userinput.Shrinks(raw) {
+		most = maxFileBytes
+		raw, err = io.ReadAll(io.LimitReader(io.MultiReader(bytes.NewReader(raw), in), maxFileBytes+1))
+	}
+	if err == nil && len(raw) > most {
+		return nil, tooLarge(fmt.Sprint("more than ", wire.MaxValue))
 	}
 	return raw, exit.With(exit.Usage, "", err)
 }

@@ -28,7 +28,7 @@ func Text(raw []byte) ([]byte, error) {
 	if len(raw) >= 2 && (raw[0] == 0) != (raw[1] == 0) {
 		return nil, errors.New("the text looks like UTF-16 without a byte order mark: save it as UTF-8")
 	}
-	isUTF16 := bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff"))
+	isUTF16 := hasUTF16Mark(raw)
 	raw, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), raw)
 	if err != nil || (isUTF16 && bytes.ContainsRune(raw, utf8.RuneError)) { // the decoder's mark for damage
 		return nil, errors.New("the UTF-16 text has an incomplete character: save it as UTF-8")
@@ -40,6 +40,13 @@ func Text(raw []byte) ([]byte, error) {
 		return nil, notUTF8(raw)
 	}
 	return bytes.ReplaceAll(raw, []byte("\r\n"), []byte("\n")), nil
+}
+
+// Shrinks reports whether Text may make a text that starts with head much shorter.
+func Shrinks(head []byte) bool { return hasUTF16Mark(head) || bytes.Contains(head, []byte("\r\n")) }
+
+func hasUTF16Mark(raw []byte) bool {
+	return bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff"))
 }
 
 // notUTF8 returns an error with the offset of the first invalid byte, and the likely encoding.
