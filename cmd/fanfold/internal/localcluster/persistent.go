@@ -2,12 +2,15 @@ package localcluster
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/netip"
+	"net"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
@@ -54,14 +57,10 @@ func createPersistent(dir string, n int, firstAPI, api, raft, file string) (*Clu
 		return nil, err
 	}
 	first := c.Nodes[0]
-	if api == "" && raft == "" && first.API == firstAPI {
+	first.API = cmp.Or(api, first.API)
+	first.Raft = cmp.Or(raft, first.Raft)
+	if api != "" || first.API == firstAPI {
 		useNextPorts(c.Nodes)
-	}
-	if api != "" {
-		first.API = api
-	}
-	if raft != "" {
-		first.Raft = raft
 	}
 	kept, err := encodeNodes(c.Nodes)
 	if err != nil {
@@ -116,12 +115,22 @@ func exists(path ...string) bool {
 }
 
 // useNextPorts gives the nodes every second port after the first node's, where it is free, so that
-// the same FANFOLD_ADDR serves every run.
+// the same FANFOLD_ADDR serves every run. They stay on loopback, whatever host the first one has.
 func useNextPorts(nodes []*Node) {
-	first, err := netip.ParseAddrPort(nodes[0].API)
-	for i := 1; i < len(nodes) && err == nil; i++ {
-		if next := netip.AddrPortFrom(first.Addr(), first.Port()+uint16(2*i)).String(); child.Free(next) {
+	first := portOf(nodes[0].API)
+	for i := 1; i < len(nodes) && first != 0; i++ {
+		port := first + 2*i
+		next := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+		usesPort := func(n *Node) bool { return portOf(n.API) == port || portOf(n.Raft) == port }
+		if !slices.ContainsFunc(nodes, usesPort) && child.Free(next) { // no node listens yet
 			nodes[i].API = next
 		}
 	}
+}
+
+// portOf returns the port of an address, or 0 if it is not a number.
+func portOf(address string) int {
+	_, text, _ := net.SplitHostPort(address)
+	port, _ := strconv.Atoi(text)
+	return port
 }

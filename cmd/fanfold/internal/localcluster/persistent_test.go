@@ -1,6 +1,8 @@
 package localcluster
 
 import (
+	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -8,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 func TestLasting_NodesAreWhereTheyWere(t *testing.T) {
@@ -62,5 +65,31 @@ func TestLasting_DoesNotOverwriteAnotherNodesFile(t *testing.T) {
 		if got, err := os.ReadFile(file); err != nil || string(got) != content {
 			t.Errorf("%s became %s (%v)", content, got, err)
 		}
+	}
+}
+
+func TestLasting_NodesFollowThePortOfTheFirst(t *testing.T) {
+	free, err := child.Ports(6) // claims them, so that no other test takes one
+	if err != nil {
+		t.Fatal(err)
+	}
+	first := netip.MustParseAddrPort(free[0]).Port()
+	at := func(host string, offset uint16) string { return fmt.Sprint(host, ":", first+offset) }
+	for _, host := range []string{"127.0.0.1", "localhost", "0.0.0.0"} {
+		c, err := Lasting(t.TempDir(), 3, "", at(host, 0), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := []string{at(host, 0), at("127.0.0.1", 2), at("127.0.0.1", 4)}
+		if got := c.Addresses(); !slices.Equal(got, want) {
+			t.Errorf("got the addresses %q, want %q", got, want)
+		}
+	}
+	c, err := Lasting(t.TempDir(), 3, "", free[0], at("localhost", 2))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := c.Nodes[1].API; got == at("127.0.0.1", 2) {
+		t.Errorf("the second node is at %s, which is the Raft port of the first", got)
 	}
 }
