@@ -61,7 +61,7 @@ func jobResultCmd(a *cli.App) *cobra.Command {
 	cmd.Annotations = cli.DashboardControl("page job")
 	cmd.Flags().StringVar(&step, "step", "", "print the result of this finished step instead")
 	cmd.Flags().BoolVar(&partial, "partial", false, "print the results so far of an unfinished map (requires --step)")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the job to finish")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the job and its compensation to finish")
 	userinput.DurationVar(cmd.Flags(), &timeout, "timeout", 0, "stop waiting after this duration (default: no timeout)")
 	return cmd
 }
@@ -83,9 +83,48 @@ func printStepResult(ctx context.Context, a *cli.App, client *apiclient.Client, 
 // delays the command by at most this long.
 const waitStepMS = 2000
 
-// awaitJob waits for a job to finish and prints its result. It returns an error if the job failed
-// or was canceled.
+// awaitJob waits for a job and its compensation to finish, and prints its result. It returns an
+// error if the job failed or was canceled.
 func awaitJob(ctx context.Context, a *cli.App, client *apiclient.Client, namespace, id string) error {
+	answer, err := awaitEnd(ctx, a, client, namespace, id)
+	if err != nil {
+		return err
+	}
+	if answer.GetJob().GetState() != "SUCCESS" {
+		// The job's outcome is certain, so it is reported even if this wait is cut short.
+		err := awaitCompensation(ctx, a, client, answer.GetJob())
+		if code, _ := exit.Of(err); err != nil && code != exit.NotFound { // a purge ends the wait too
+			fmt.Fprintln(a.Err, "note: the compensation may still be running; stopped waiting:", err)
+		}
+	}
+	return printResult(ctx, a, client, answer)
+}
+
+// awaitCompensation waits until a finished job is compensated, or its compensation is stuck. A retry
+// would be rejected before that. One compensation job can follow another: first for the losers of a
+// race, then for the rest.
+func awaitCompensation(ctx context.Context, a *cli.App, client *apiclient.Client, job *apiv1.JobStatus) error {
+	request := &apiv1.GetJobRequest{Id: job.GetId(), Namespace: job.GetNamespace()}
+	awaited := ""
+	for job.GetUndo().GetState() == "UNDOING" && job.GetUndo().GetId() != awaited {
+		awaited = job.GetUndo().GetId()
+		fmt.Fprintln(a.Err, "note: waiting for the compensation, job", awaited)
+		if _, err := awaitEnd(ctx, a, client, request.Namespace, awaited); err != nil {
+			return err
+		}
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetJob, request)
+		if err != nil {
+			return err
+		}
+		job = answer.GetJob()
+	}
+	return nil
+}
+
+// awaitEnd waits for a job to finish, and shows its progress.
+func awaitEnd(
+	ctx context.Context, a *cli.App, client *apiclient.Client, namespace, id string,
+) (*apiv1.GetJobResponse, error) {
 	show, step := a.Bars(), int64(waitStepMS)
 	if show != nil {
 		step = cli.BarInterval.Milliseconds()
@@ -96,7 +135,7 @@ func awaitJob(ctx context.Context, a *cli.App, client *apiclient.Client, namespa
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetJob,
 			&apiv1.GetJobRequest{Id: id, Namespace: namespace, WaitMs: step, WithResult: true})
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if show != nil {
 			var bars []progress.Bar
@@ -106,7 +145,7 @@ func awaitJob(ctx context.Context, a *cli.App, client *apiclient.Client, namespa
 			show(bars[:min(len(bars), maxBars)]...)
 		}
 		if finished(answer.GetJob().GetState()) {
-			return printResult(ctx, a, client, answer)
+			return answer, nil
 		}
 	}
 }
