@@ -59,9 +59,6 @@ func (r *run) judge(replay *committedlog.Ledger) error {
 	return report.Write(filepath.Join(r.Dir, "report.html"), *run, e)
 }
 
-// maxSuspects limits the kinds that a shrink is told to try first.
-const maxSuspects = 3
-
 // shrinkCommand returns "" if the application has not failed, or has done so without faults.
 func (r *run) shrinkCommand(x *diagnosis.Explanation) string {
 	if x == nil || r.App.Shrink == "" || r.kinds.IsNone() {
@@ -75,7 +72,8 @@ func (r *run) shrinkCommand(x *diagnosis.Explanation) string {
 	if len(suspects) == 0 {
 		return r.App.Shrink
 	}
-	return r.App.Shrink + " --nemesis " + appfault.Join(suspects[:min(len(suspects), maxSuspects)], ",")
+	// All are listed: a fault that most jobs meet ranks last, even when it is the cause.
+	return r.App.Shrink + " --nemesis " + appfault.Join(suspects, ",")
 }
 
 // allFaults adds the aimed kills and the lost acknowledgments to the random faults of processes.

@@ -70,6 +70,8 @@ const (
 	stallFix = "An old attempt can act at any time and delay its job, so neither a lookup nor the order of jobs " +
 		"protects a write: make the write conditional, or pass a fencing token (sdk.Fence) or an idempotency " +
 		"key (sdk.Key)."
+	stopFix = "An attempt can stop between any two effects: do not skip or reject the rest because the first " +
+		"write or a lock exists, mark work as done last, and give each effect an idempotency key (sdk.Key)."
 	nodeFix = "While the cluster fails over, a call can time out although it took effect, and a task can run " +
 		"twice: pass sdk.JobKey, sdk.SignalKey and sdk.Key, and repeat a call that times out."
 )
@@ -98,13 +100,11 @@ var All = []Info{{
 }, {
 	Kind: Interruption, Brief: brief, Includes: []Kind{Move, Repeat, Stall},
 	About: "cancels the context of a stalled attempt in the middle of a step",
-	Fix: "An attempt can stop between any two effects: do not skip or reject the rest because the first write " +
-		"or a lock exists, mark work as done last, and give each effect an idempotency key (sdk.Key).",
+	Fix:   stopFix,
 }, {
 	Kind: Drain, Brief: brief, Includes: []Kind{Move, Repeat, Interruption},
 	About: "cancels the context in the middle of a step, as a shutdown does",
-	Fix: "A stop is no failure of the work, so do not record it as one. Return the context's error, and let the " +
-		"next attempt finish the half-done work.",
+	Fix:   stopFix + " A stop is no failure of the work, so do not record it as one.",
 }, {
 	Kind: KillAfterSuccess, Brief: brief, Includes: []Kind{Move},
 	About: "kills the worker just after a step's success is committed",

@@ -54,6 +54,8 @@ type Explanation struct {
 	// Replays is set if a named job is a function, or with ByTask if any job is.
 	Replays bool
 	Held    bool // a function was held, which proves that it is not deterministic
+	// IgnoredDrain is set if a named job, or with ByTask any job, returned a result after a drain.
+	IgnoredDrain bool
 	// Untouched is what to say about a named job without sentences.
 	Untouched string
 }
@@ -61,6 +63,11 @@ type Explanation struct {
 // ReplayFix is the usual fix for a function that any fault can make run again.
 const ReplayFix = "After any fault, a function's code outside its steps runs again: create random values and " +
 	"read the time inside a step, and do not depend on the order of a map."
+
+// IgnoredDrainFix is the usual fix for a task that succeeded although it was drained. It would
+// mislead the author of a task that already returns an error.
+const IgnoredDrainFix = "A drained attempt returned a result. Return the context's error if work is left, and let " +
+	"the next attempt finish it."
 
 // History is what happened to one job, its children and its compensation.
 type History struct {
@@ -119,9 +126,12 @@ func (b *Book) Explain(checkOutput string, violations []string) *Explanation {
 		x.ByTask = b.byTask()
 	}
 	x.Suspects = b.suspects(met, x.ByTask != nil)
-	isFunction := func(e Event) bool { return e.Function }
-	x.Replays = slices.ContainsFunc(slices.Concat(met...), isFunction) ||
-		(x.ByTask != nil && slices.ContainsFunc(b.events, isFunction))
+	relevant := slices.Concat(met...)
+	if x.ByTask != nil {
+		relevant = b.events
+	}
+	x.Replays = slices.ContainsFunc(relevant, func(e Event) bool { return e.Function })
+	x.IgnoredDrain = slices.ContainsFunc(relevant, func(e Event) bool { return e.Kind == DrainedSuccess })
 	return x
 }
 

@@ -194,3 +194,29 @@ func TestRun_GivesNoVerdictAfterAnInterruption(t *testing.T) {
 		t.Errorf("got the output %q, want none", &out)
 	}
 }
+
+func TestRun_AdvisesAnErrorOnlyToATaskThatReturnedNone(t *testing.T) {
+	const returnAnError, markLast = "Return the context's error", "mark work as done last"
+	for event, wantsError := range map[diagnosis.Kind]bool{diagnosis.Drained: false, diagnosis.DrainedSuccess: true} {
+		var out strings.Builder
+		c := config(failsUnder("drain"), &out, new([]string))
+		try := c.Try
+		c.Try = func(ctx context.Context, trial Trial) (*report.Run, string, error) {
+			run, dir, err := try(ctx, trial)
+			if run.Story != nil {
+				run.Story = diagnosis.NewBook(nil, []diagnosis.Event{{Kind: event}}).Explain("wrong", nil)
+			}
+			return run, dir, err
+		}
+		if _, err := Run(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+		fix := strings.Join(strings.Fields(out.String()), " ")
+		if got := strings.Contains(fix, returnAnError); got != wantsError {
+			t.Errorf("%s: got the advice %q: %v, want %v", event, returnAnError, got, wantsError)
+		}
+		if !strings.Contains(fix, markLast) {
+			t.Errorf("%s: no %q in:\n%s", event, markLast, &out)
+		}
+	}
+}

@@ -41,14 +41,7 @@ func (s *search) printKind(o *outcome) {
 	fmt.Fprintf(s.Out, "\nFAILED: the fault %s alone reproduces the failure\n", o.Nemesis)
 	info := appfault.Kind(o.Nemesis).Info()
 	s.paragraph("fault:", "It "+info.About+".")
-	switch x := o.run.Story; {
-	case x != nil && x.Held: // whatever the fault was, it only made the function run again
-		s.paragraph("usual fix:", diagnosis.ReplayFix)
-	case x != nil && x.Replays:
-		s.paragraph("usual fix:", info.Fix+" "+diagnosis.ReplayFix)
-	default:
-		s.paragraph("usual fix:", info.Fix)
-	}
+	s.paragraph("usual fix:", usualFix(info, o.run.Story))
 	// A simpler fault that could not be aimed has not been ruled out.
 	for _, simpler := range info.Includes {
 		suspected := o.run.Story != nil && slices.Contains(o.run.Story.Suspects, simpler)
@@ -58,6 +51,24 @@ func (s *search) printKind(o *outcome) {
 		}
 	}
 	s.printCommands(o)
+}
+
+// usualFix returns the advice for a fault that has reproduced the failure. x may be nil.
+func usualFix(info appfault.Info, x *diagnosis.Explanation) string {
+	if x == nil {
+		return info.Fix
+	}
+	if x.Held { // whatever the fault was, it only made the function run again
+		return diagnosis.ReplayFix
+	}
+	fix := info.Fix
+	if x.IgnoredDrain {
+		fix += " " + diagnosis.IgnoredDrainFix
+	}
+	if x.Replays {
+		fix += " " + diagnosis.ReplayFix
+	}
+	return fix
 }
 
 // explainControl says why the first run without faults has not passed.
