@@ -49,8 +49,17 @@ func TestBank_FindsEachBugAndPassesEachTwin(t *testing.T) {
 	}
 }
 
+// harmless has the bugs that a default has made harmless, with the faults that used to bring them out.
+var harmless = map[string]string{"cutoff": "drain,deploy"}
+
 func testPair(t *testing.T, name string) {
 	t.Parallel()
+	if fault, isHarmless := harmless[name]; isHarmless {
+		if _, code := chaosApp(t, name, "buggy", 1, "--nemesis", fault); code != 0 {
+			t.Errorf("got the exit code %d under %s, want 0", code, fault)
+		}
+		return
+	}
 	var found atomic.Int32
 	t.Cleanup(func() {
 		t.Logf("%s: found with %d of %d seeds", name, found.Load(), *seeds)
@@ -162,13 +171,14 @@ func wantExplained(t *testing.T, name string, output []byte) {
 	}
 }
 
-func chaosApp(t *testing.T, name, variant string, seed int) (output []byte, code int) {
+func chaosApp(t *testing.T, name, variant string, seed int, flags ...string) (output []byte, code int) {
 	program := fmt.Sprintf(`"$APPBANK" %s %s `, name, variant)
 	if name == python {
 		program = fmt.Sprintf("python3 parcel.py %s ", variant)
 	}
-	return execute(t, *fanfold, "chaos", "app", "--seed", strconv.Itoa(seed),
-		"--worker", program+"worker", "--load", program+"load", "--check", program+"check", "--dir", t.TempDir())
+	args := []string{"chaos", "app", "--seed", strconv.Itoa(seed), "--dir", t.TempDir(),
+		"--worker", program + "worker", "--load", program + "load", "--check", program + "check"}
+	return execute(t, *fanfold, append(args, flags...)...)
 }
 
 func execute(t *testing.T, program string, args ...string) (output []byte, code int) {

@@ -23,16 +23,24 @@ func call(ctx context.Context, takes time.Duration) error {
 	}
 }
 
-// mailing is a task that sends 20 mails. Its bug is to record a bounce when its context ends.
+// mailing is a task that sends 20 mails. Its bugs are about a context that ends:
+//
+//   - mailing: it records a bounce
+//   - cutoff: it returns its count as a result, which the worker does not accept as a success
 func mailing(bug string) application {
 	const mails = 20
 	task := sdk.NewTask("mailing", func(ctx context.Context, order int) (sent int, _ error) {
 		for ; sent < mails; sent++ {
 			delivered := 1
-			if err := call(ctx, 20*time.Millisecond); err != nil && bug != "" {
-				delivered = 0
-			} else if err != nil {
-				return 0, err
+			if err := call(ctx, 20*time.Millisecond); err != nil {
+				switch bug {
+				case "mailing":
+					delivered = 0
+				case "cutoff":
+					return sent, nil
+				default:
+					return 0, err
+				}
 			}
 			if err := record(order, effect{Kind: "mails", Key: strconv.Itoa(sent), Value: delivered}); err != nil {
 				return 0, err

@@ -1,5 +1,5 @@
 // Command appbank holds small applications that measure what `fanfold chaos app` finds. Each has one
-// ordinary bug, and a twin without it:
+// ordinary bug, and a twin without it. Where a default makes the bug harmless, both must pass:
 //
 //	appbank NAME buggy|correct worker|load|check
 package main
@@ -42,6 +42,7 @@ var applications = map[string]func(bug string) application{
 	"refund":   booking,
 	"lock":     importer,
 	"mailing":  mailing,
+	"cutoff":   mailing,
 	"buffer":   buffer,
 	"wallet":   wallet,
 }
