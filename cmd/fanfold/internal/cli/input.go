@@ -21,8 +21,8 @@ import (
 // in UTF-16.
 const maxFileBytes = 256 << 20
 
-// maxPlainBytes is the limit for a text that needs no conversion: the largest value, and some white
-// space around it.
+// maxPlainBytes is the limit for a stream that needs no conversion: the largest value, and some
+// white space around it.
 const maxPlainBytes = wire.MaxValue + 64<<10
 
 // ReadFile reads a file, or standard input for "-". limit describes the size limit of the contents,
@@ -32,19 +32,22 @@ func (a *App) ReadFile(name, limit string) ([]byte, error) {
 		return exit.With(exit.Usage, "nothing was stored", fmt.Errorf("%s is %s bytes; %s", FileName(name), size, limit))
 	}
 	in := a.In
+	most := maxPlainBytes
 	if name != "-" {
 		file, err := os.Open(name)
 		if err != nil {
 			return nil, exit.With(exit.Usage, "", err)
 		}
 		defer file.Close()
-		if info, err := file.Stat(); err == nil && info.Size() > maxFileBytes {
-			return nil, tooLarge(fmt.Sprint(info.Size()))
+		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
+			if info.Size() > maxFileBytes {
+				return nil, tooLarge(fmt.Sprint(info.Size()))
+			}
+			most = maxFileBytes // it has an end, and the caller's error can then state its exact size
 		}
 		in = file
 	}
-	most := maxPlainBytes
-	raw, err := io.ReadAll(io.LimitReader(in, maxPlainBytes+1))
+	raw, err := io.ReadAll(io.LimitReader(in, int64(most)+1))
 	if err == nil && len(raw) > most && userinput.Shrinks(raw) {
 		most = maxFileBytes
 		raw, err = io.ReadAll(io.LimitReader(io.MultiReader(bytes.NewReader(raw), in), maxFileBytes+1))
