@@ -7,14 +7,12 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
-// A worker repeats the transfer of a large input or result for as long as it holds the task, but
-// gives back a task whose input is rejected. Its stream may be healthy meanwhile, as behind a proxy
-// that limits the size of requests, so nothing else would say why the task makes no progress.
+// A client repeats a failing download, or the upload of a large input, until its context ends. Its
+// other calls may work meanwhile, as behind a proxy that limits the size of requests, so nothing else
+// would say why it makes no progress. A worker uploads its results itself, and shares only the limit
+// on these warnings.
 
-const (
-	transferWarnAfter = 5 * time.Second // outlasts a failover
-	transferWarnEvery = time.Minute
-)
+const transferWarnEvery = time.Minute
 
 var (
 	downloadCall = callOptions{transfer: "download"}
@@ -39,7 +37,7 @@ func (w *transferWarnings) isDue() bool {
 
 // noteRetriedTransfer warns about a transfer that has been failing since began, if that is long ago.
 func (c *Client) noteRetriedTransfer(transfer string, began time.Time, err error) {
-	if time.Since(began) < transferWarnAfter || !c.transferWarnings.isDue() {
+	if time.Since(began) < conn.TransferWarnAfter || !c.transferWarnings.isDue() {
 		return
 	}
 	c.log.Warn("the "+transfer+" of a large value keeps failing, and is retried", "error", err)

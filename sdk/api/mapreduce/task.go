@@ -23,8 +23,8 @@ type Counters struct {
 	// User holds the counters that mappers and reducers have added.
 	User map[string]int64 `json:"user,omitempty"`
 
-	// The remaining counters report what was not read as data. CellsReadAsZero and RecordsUnmatched
-	// are only in the results of release 0.9 and earlier.
+	// The remaining counters report what was not read as data. CellsReadAsZero, RecordsUnmatched and
+	// InputsDiffering are only in the results of release 0.9 and earlier.
 
 	FilesIgnored     int64 `json:"files_ignored,omitempty"`      // system files such as Thumbs.db
 	LinesIgnored     int64 `json:"lines_ignored,omitempty"`      // blank rows, titles, and empty lines before sum

@@ -291,7 +291,7 @@ func (up *uploader) recover(u *upload, p *piece, base string, err error) {
 	}
 	stalled := time.Since(up.advanced)
 	s.mu.Unlock()
-	if stalled >= transferWarnAfter && s.client.IsTransferWarningDue() {
+	if stalled >= conn.TransferWarnAfter && s.client.IsTransferWarningDue() {
 		s.log.Warn("the upload of a result keeps failing, and is retried",
 			"job", jobOfTask(u.finished.Task), "error", v.Err)
 	}
@@ -300,9 +300,6 @@ func (up *uploader) recover(u *upload, p *piece, base string, err error) {
 	}
 	s.client.Pause(u.ctx, p.failures, v)
 }
-
-// transferWarnAfter outlasts a failover.
-const transferWarnAfter = 5 * time.Second
 
 // acknowledge handles the leader's response to a piece.
 func (up *uploader) acknowledge(u *upload, p *piece) {

@@ -41,5 +41,6 @@
 //   - An export without a job, or a job with another data store, is not in the history. A retry then
 //     fails if the parts are newer than its job, or if the destination's clock leaves that in doubt.
 //   - An export without directory columns examines only 1,000 other files for such directories.
-//   - A destination has one _skipped.jsonl, at its top, which describes only the latest export.
+//   - A destination has one _skipped.jsonl, at its top, from the latest export with bad records. A
+//     clean export deletes it, unless it replaces only some directories: then it may be outdated.
 package export
