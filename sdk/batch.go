@@ -108,10 +108,7 @@ func (c *Client) NewBatch(ctx context.Context, cfg BatchConfig) (*Batch, error) 
 			return nil, fmt.Errorf("sdk: new batch: %w: callback: %w", ErrInvalid, cb.err)
 		}
 	}
-	err := c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.CreateBatch(ctx, req)
-		return err
-	})
+	err := c.retry(ctx, writeCall, sending(rpc.CreateBatch, req))
 	if err != nil {
 		return nil, fmt.Errorf("sdk: new batch: %w", err)
 	}
@@ -129,51 +126,38 @@ func (b *Batch) ID() string { return b.id }
 // finishes, or immediately if none is unfinished. Its own running jobs may still add more. Close is
 // idempotent.
 func (b *Batch) Close(ctx context.Context) error {
-	return b.client.mutate(ctx, "close batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.CloseBatch(ctx, &apiv1.CloseBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace})
-		return err
-	}, nil)
+	q := &apiv1.CloseBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}
+	return b.client.mutate(ctx, "close batch "+b.id, sending(rpc.CloseBatch, q), nil)
 }
 
 // Reopen reverts Close. It returns [ErrConflict] if the batch has no unfinished job left.
 func (b *Batch) Reopen(ctx context.Context) error {
-	return b.client.mutate(ctx, "reopen batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ReopenBatch(ctx, &apiv1.ReopenBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace})
-		return err
-	}, nil)
+	q := &apiv1.ReopenBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}
+	return b.client.mutate(ctx, "reopen batch "+b.id, sending(rpc.ReopenBatch, q), nil)
 }
 
 // Cancel cancels the batch's unfinished jobs, at most 100 per log entry, and rejects new ones. When
 // all have finished, the batch is complete but not successful.
 func (b *Batch) Cancel(ctx context.Context, reason string) error {
-	return b.client.mutate(ctx, "cancel batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.CancelBatch(ctx, &apiv1.CancelBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace, Reason: reason})
-		return err
-	}, nil)
+	q := &apiv1.CancelBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace, Reason: reason}
+	return b.client.mutate(ctx, "cancel batch "+b.id, sending(rpc.CancelBatch, q), nil)
 }
 
 // Purge deletes a finished batch, but not its jobs. It returns [ErrNotEnded] for an unfinished
 // batch.
 func (b *Batch) Purge(ctx context.Context) error {
-	return b.client.mutate(ctx, "purge batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.PurgeBatch(ctx, &apiv1.PurgeBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace})
-		return err
-	}, ErrNotFound)
+	q := &apiv1.PurgeBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}
+	return b.client.mutate(ctx, "purge batch "+b.id, sending(rpc.PurgeBatch, q), ErrNotFound)
 }
 
 // Status returns the batch's current status. The read is linearizable.
 func (b *Batch) Status(ctx context.Context) (status *BatchStatus, err error) {
-	err = b.client.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.GetBatch(ctx, &apiv1.GetBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace})
-		if err == nil {
-			status = res.Batch
-		}
-		return err
-	})
+	q := &apiv1.GetBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}
+	res, err := b.client.unary(ctx, readCall, rpc.GetBatch, q)
 	if err != nil {
 		return nil, fmt.Errorf("sdk: status of batch %s: %w", b.id, err)
 	}
-	return status, nil
+	return res.GetBatch(), nil
 }
 
 // batchPause is the longest interval between two polls of Await.

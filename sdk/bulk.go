@@ -68,10 +68,7 @@ func (c *Client) Bulk(ctx context.Context, cfg BulkConfig) (*BulkStatus, error) 
 		},
 	}
 	var status *BulkStatus
-	err := c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.StartBulk(ctx, q)
-		return err
-	})
+	err := c.retry(ctx, writeCall, sending(rpc.StartBulk, q))
 	if err == nil {
 		status, err = c.awaitBulk(ctx, q.Id)
 	}

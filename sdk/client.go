@@ -128,9 +128,7 @@ type Client struct {
 // NewClient validates the configuration and returns a client. It does not connect or start
 // goroutines until the first call.
 func NewClient(cfg ClientConfig) (*Client, error) {
-	if cfg.Namespace == "" {
-		cfg.Namespace = "default"
-	}
+	cfg.Namespace = cmp.Or(cfg.Namespace, "default")
 	if cfg.Logger == nil {
 		cfg.Logger = warnings()
 	}
@@ -283,11 +281,7 @@ func (c *Client) baseOf(api apiv1connect.FanfoldClient) string {
 
 // clusterStatus implements conn.Config.Status.
 func (c *Client) clusterStatus(ctx context.Context, base string) (*apiv1.ClusterStatusResponse, error) {
-	res, err := c.stub(base).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{Brief: true})
-	if err != nil {
-		return nil, err
-	}
-	return res, nil
+	return c.stub(base).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{Brief: true})
 }
 
 // testStream implements conn.Config.TestStream.

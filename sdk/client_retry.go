@@ -320,6 +320,31 @@ func (c *Client) mutate(ctx context.Context, what string, f func(context.Context
 	return nil
 }
 
+// rpc names the API's calls as method expressions, such as rpc.GetJob.
+type rpc = apiv1connect.FanfoldClient
+
+// unary makes a call with retry, and returns its response.
+func (c *Client) unary[Q, R any](
+	ctx context.Context, o callOptions, method func(rpc, context.Context, Q) (R, error), q Q,
+) (response R, err error) {
+	err = c.retry(ctx, o, func(ctx context.Context, api rpc) error {
+		res, err := method(api, ctx, q)
+		if err == nil {
+			response = res
+		}
+		return err
+	})
+	return response, err
+}
+
+// sending returns one try of a call whose response is not needed.
+func sending[Q, R any](method func(rpc, context.Context, Q) (R, error), q Q) func(context.Context, rpc) error {
+	return func(ctx context.Context, api rpc) error {
+		_, err := method(api, ctx, q)
+		return err
+	}
+}
+
 // pages yields the items of a paginated list. what names the list in errors.
 func pages[T any](ctx context.Context, c *Client, what string,
 	page func(ctx context.Context, api apiv1connect.FanfoldClient, token string) (items []T, next string, err error),

@@ -54,24 +54,17 @@ func (c *Client) Dead(ctx context.Context, f DeadFilter) iter.Seq2[*DeadJob, err
 // DeadGroups groups the dead-letter queue by error, largest group first. partial reports that the
 // result is limited to the newest 100,000 jobs or the largest 1,000 groups.
 func (c *Client) DeadGroups(ctx context.Context, f DeadFilter) (groups []*DeadGroup, partial bool, err error) {
-	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListDeadGroups(ctx, &apiv1.ListDeadGroupsRequest{Namespace: c.cfg.Namespace, Filter: f.proto()})
-		if err == nil {
-			groups, partial = res.Groups, res.Partial
-		}
-		return err
-	})
+	q := &apiv1.ListDeadGroupsRequest{Namespace: c.cfg.Namespace, Filter: f.proto()}
+	res, err := c.unary(ctx, readCall, rpc.ListDeadGroups, q)
 	if err != nil {
 		return nil, false, fmt.Errorf("sdk: groups of dead jobs: %w", err)
 	}
-	return groups, partial, nil
+	return res.GetGroups(), res.GetPartial(), nil
 }
 
 // DiscardJob permanently deletes a dead job and logs the reason. It returns [ErrConflict] if the
 // job is not dead, or as [Client.Purge] does.
 func (c *Client) DiscardJob(ctx context.Context, id, reason string) error {
-	return c.mutate(ctx, "discard job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.DiscardJob(ctx, &apiv1.DiscardJobRequest{Id: id, Namespace: c.cfg.Namespace, Reason: reason})
-		return err
-	}, ErrNotFound)
+	q := &apiv1.DiscardJobRequest{Id: id, Namespace: c.cfg.Namespace, Reason: reason}
+	return c.mutate(ctx, "discard job "+id, sending(rpc.DiscardJob, q), ErrNotFound)
 }

@@ -113,18 +113,11 @@ func (j *Job[Out]) Purge(ctx context.Context) error { return j.client.Purge(ctx,
 
 // Status returns a job's current status. The read is linearizable.
 func (c *Client) Status(ctx context.Context, id string) (*JobStatus, error) {
-	var status *JobStatus
-	err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.GetJob(ctx, &apiv1.GetJobRequest{Id: id, Namespace: c.cfg.Namespace})
-		if err == nil {
-			status = res.Job
-		}
-		return err
-	})
+	res, err := c.unary(ctx, readCall, rpc.GetJob, &apiv1.GetJobRequest{Id: id, Namespace: c.cfg.Namespace})
 	if err != nil {
 		return nil, fmt.Errorf("sdk: status of job %s: %w", id, err)
 	}
-	return status, nil
+	return res.GetJob(), nil
 }
 
 // Watch yields the job's current status and then, at most once a second, the newest one if it has
@@ -277,12 +270,5 @@ func (c *Client) Result(ctx context.Context, id string) ([]byte, error) {
 // jobWithResult reads a job's status, and its result if it has finished.
 func (c *Client) jobWithResult(ctx context.Context, id string) (res *apiv1.GetJobResponse, err error) {
 	q := &apiv1.GetJobRequest{Id: id, Namespace: c.cfg.Namespace, WithResult: true}
-	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		r, err := api.GetJob(ctx, q)
-		if err == nil {
-			res = r
-		}
-		return err
-	})
-	return res, err
+	return c.unary(ctx, readCall, rpc.GetJob, q)
 }

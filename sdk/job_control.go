@@ -129,10 +129,7 @@ func (c *Client) StartAt(ctx context.Context, id string, t time.Time) error {
 
 func (c *Client) start(ctx context.Context, what string, req *apiv1.StartJobRequest) error {
 	req.Namespace = c.cfg.Namespace
-	return c.mutate(ctx, what, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.StartJob(ctx, req)
-		return err
-	}, nil)
+	return c.mutate(ctx, what, sending(rpc.StartJob, req), nil)
 }
 
 // Purge deletes a finished job and its results. It returns [ErrNotEnded] for an unfinished job, and
@@ -140,10 +137,8 @@ func (c *Client) start(ctx context.Context, what string, req *apiv1.StartJobRequ
 //
 //go:noinline
 func (c *Client) Purge(ctx context.Context, id string) error {
-	return c.mutate(ctx, "purge job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.PurgeJob(ctx, &apiv1.PurgeJobRequest{Id: id, Namespace: c.cfg.Namespace})
-		return err
-	}, ErrNotFound)
+	q := &apiv1.PurgeJobRequest{Id: id, Namespace: c.cfg.Namespace}
+	return c.mutate(ctx, "purge job "+id, sending(rpc.PurgeJob, q), ErrNotFound)
 }
 
 // Pause pauses a job: no new tasks start, running tasks finish, and its timeouts are suspended. Its
@@ -160,10 +155,7 @@ func (c *Client) PauseBefore(ctx context.Context, id, step, reason string) error
 
 func (c *Client) pause(ctx context.Context, what string, req *apiv1.PauseJobRequest) error {
 	req.Namespace = c.cfg.Namespace
-	return c.mutate(ctx, what, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.PauseJob(ctx, req)
-		return err
-	}, nil)
+	return c.mutate(ctx, what, sending(rpc.PauseJob, req), nil)
 }
 
 // MapSettings are the settings of a map that can change while it runs. A nil field is left
@@ -187,18 +179,13 @@ func (c *Client) SetMap(ctx context.Context, id, step string, s MapSettings) err
 		}
 		req.Tolerate = new(uint64(*s.Tolerate))
 	}
-	return c.mutate(ctx, "set map "+step+" of job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.SetMap(ctx, req)
-		return err
-	}, nil)
+	return c.mutate(ctx, "set map "+step+" of job "+id, sending(rpc.SetMap, req), nil)
 }
 
 // Resume resumes a paused job. If the job is not paused, it clears its breakpoints.
 func (c *Client) Resume(ctx context.Context, id string) error {
-	return c.mutate(ctx, "resume job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ResumeJob(ctx, &apiv1.ResumeJobRequest{Id: id, Namespace: c.cfg.Namespace})
-		return err
-	}, nil)
+	q := &apiv1.ResumeJobRequest{Id: id, Namespace: c.cfg.Namespace}
+	return c.mutate(ctx, "resume job "+id, sending(rpc.ResumeJob, q), nil)
 }
 
 // ForkOption is an option of [Client.Fork].
@@ -272,10 +259,7 @@ func (c *Client) Fork(ctx context.Context, id, from string, opts ...ForkOption) 
 			return "", fmt.Errorf("sdk: fork job %s: %w: %w", id, ErrInvalid, err)
 		}
 	}
-	err = c.mutate(ctx, "fork job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ForkJob(ctx, q)
-		return err
-	}, nil)
+	err = c.mutate(ctx, "fork job "+id, sending(rpc.ForkJob, q), nil)
 	return q.NewId, err
 }
 
@@ -314,10 +298,8 @@ type VersionStatus = apiv1.VersionStatus
 // Bind pins an existing job to a worker version, or unpins it if version is empty. Running tasks
 // finish where they are.
 func (c *Client) Bind(ctx context.Context, id, version string) error {
-	return c.mutate(ctx, "bind job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.BindJob(ctx, &apiv1.BindJobRequest{Id: id, Namespace: c.cfg.Namespace, Version: version})
-		return err
-	}, nil)
+	q := &apiv1.BindJobRequest{Id: id, Namespace: c.cfg.Namespace, Version: version}
+	return c.mutate(ctx, "bind job "+id, sending(rpc.BindJob, q), nil)
 }
 
 // Roll moves all unfinished jobs of a workflow from one worker version to another, and returns
@@ -341,15 +323,10 @@ func (c *Client) Roll(ctx context.Context, workflow, from, to string) (jobs int,
 // them. An empty workflow selects all. A worker version that no job is pinned to is listed with an
 // empty Workflow.
 func (c *Client) Versions(ctx context.Context, workflow string) (all []*VersionStatus, err error) {
-	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListVersions(ctx, &apiv1.ListVersionsRequest{Namespace: c.cfg.Namespace, Workflow: workflow})
-		if err == nil {
-			all = res.Versions
-		}
-		return err
-	})
+	q := &apiv1.ListVersionsRequest{Namespace: c.cfg.Namespace, Workflow: workflow}
+	res, err := c.unary(ctx, readCall, rpc.ListVersions, q)
 	if err != nil {
 		return nil, fmt.Errorf("sdk: versions: %w", err)
 	}
-	return all, nil
+	return res.GetVersions(), nil
 }

@@ -119,13 +119,7 @@ func (c *Client) KnownJobs(ctx context.Context, ids ...string) (known *KnownJobs
 }
 
 func (c *Client) knownJobs(ctx context.Context, q *apiv1.KnownJobsRequest) (known *KnownJobs, err error) {
-	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.KnownJobs(ctx, q)
-		if err == nil {
-			known = res
-		}
-		return err
-	})
+	known, err = c.unary(ctx, readCall, rpc.KnownJobs, q)
 	if err != nil {
 		return nil, fmt.Errorf("sdk: known jobs: %w", err)
 	}
@@ -158,14 +152,7 @@ func (c *Client) Explain(ctx context.Context, id string, opts ...ExplainOption) 
 	for _, o := range opts {
 		o(q)
 	}
-	var e *Explanation
-	err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ExplainTask(ctx, q)
-		if err == nil {
-			e = res
-		}
-		return err
-	})
+	e, err := c.unary(ctx, readCall, rpc.ExplainTask, q)
 	if err != nil {
 		return nil, fmt.Errorf("sdk: explain job %s: %w", id, err)
 	}
@@ -221,8 +208,7 @@ func (c *Client) Logs(ctx context.Context, id string, f LogFilter) iter.Seq2[*Lo
 		defer cancel()
 		q := &apiv1.ListLogsRequest{Id: id, Namespace: c.cfg.Namespace, Step: f.Step, Shard: f.Shard}
 		if f.Level != nil {
-			level := int32(f.Level.Level())
-			q.MinLevel = &level
+			q.MinLevel = new(int32(f.Level.Level()))
 		}
 		for {
 			page, err := c.logPage(ctx, q, f.Follow)
@@ -250,14 +236,7 @@ func (c *Client) logPage(ctx context.Context, q *apiv1.ListLogsRequest, follow b
 		q.WaitMs = logWait.Milliseconds()
 		p.timeout = logWait + conn.TryTimeout
 	}
-	err = c.retry(ctx, p, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListLogs(ctx, q)
-		if err == nil {
-			page = res
-		}
-		return err
-	})
-	return page, err
+	return c.unary(ctx, p, rpc.ListLogs, q)
 }
 
 // Attributes sets a job's search attributes, for JobFilter.Where and `fanfold job list --where`. A
@@ -338,14 +317,11 @@ func (c *Client) readView(ctx context.Context, view, id string, into any) (at ti
 
 func (c *Client) fetchView(ctx context.Context, p callOptions, key viewmux.Key) (current viewmux.Update, err error) {
 	q := &apiv1.ListShownRequest{Id: key.Job, Namespace: c.cfg.Namespace, Name: key.View}
-	err = c.retry(ctx, p, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListShown(ctx, q)
-		if err == nil {
-			current = viewmux.UpdateOf(res)
-		}
-		return err
-	})
-	return current, err
+	res, err := c.unary(ctx, p, rpc.ListShown, q)
+	if err != nil {
+		return current, err
+	}
+	return viewmux.UpdateOf(res), nil
 }
 
 func (c *Client) decodeView(shown *apiv1.Shown, into any) (at time.Time, err error) {

@@ -70,29 +70,17 @@ var ErrQueueDraining = errors.New("queue draining")
 // Queue returns a queue's current status. The read is linearizable. It returns [ErrNotFound] if no
 // job or worker has used the name.
 func (c *Client) Queue(ctx context.Context, name string) (q *QueueStatus, err error) {
-	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.GetQueue(ctx, &apiv1.GetQueueRequest{Name: c.queueName(name)})
-		if err == nil {
-			q = res.Queue
-		}
-		return err
-	})
-	return q, queueError("read", name, err)
+	res, err := c.unary(ctx, readCall, rpc.GetQueue, &apiv1.GetQueueRequest{Name: c.queueName(name)})
+	return res.GetQueue(), queueError("read", name, err)
 }
 
 // Queues lists the queues of the namespace by name.
 func (c *Client) Queues(ctx context.Context) (all []*QueueStatus, err error) {
-	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListQueues(ctx, &apiv1.ListQueuesRequest{Namespace: c.cfg.Namespace})
-		if err == nil {
-			all = res.Queues
-		}
-		return err
-	})
+	res, err := c.unary(ctx, readCall, rpc.ListQueues, &apiv1.ListQueuesRequest{Namespace: c.cfg.Namespace})
 	if err != nil {
 		return nil, fmt.Errorf("sdk: list queues: %w", err)
 	}
-	return all, nil
+	return res.GetQueues(), nil
 }
 
 // SetQueue changes a queue's settings, creating the queue if necessary.
@@ -108,8 +96,7 @@ func (c *Client) SetQueue(ctx context.Context, name string, s QueueSettings) err
 	switch s.Order {
 	case "":
 	case OrderFIFO, OrderStartedFirst:
-		startedFirst := s.Order == OrderStartedFirst
-		set.StartedFirst = &startedFirst
+		set.StartedFirst = new(s.Order == OrderStartedFirst)
 	default:
 		return fmt.Errorf("sdk: set queue %s: %w: order %q is not fifo or started-first", name, ErrInvalid, s.Order)
 	}
@@ -122,54 +109,42 @@ func (c *Client) SetQueue(ctx context.Context, name string, s QueueSettings) err
 		}
 		set.Weights[partition] = uint32(w)
 	}
-	return c.onQueue(ctx, "set", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.SetQueue(ctx, &apiv1.SetQueueRequest{Name: c.queueName(name), Settings: set})
-		return err
-	})
+	q := &apiv1.SetQueueRequest{Name: c.queueName(name), Settings: set}
+	return c.onQueue(ctx, "set", name, sending(rpc.SetQueue, q))
 }
 
 // PauseQueue stops dispatching a queue's tasks. Running tasks continue, and waiting tasks keep
 // their positions.
 func (c *Client) PauseQueue(ctx context.Context, name string) error {
-	return c.onQueue(ctx, "pause", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.PauseQueue(ctx, &apiv1.PauseQueueRequest{Name: c.queueName(name)})
-		return err
-	})
+	q := &apiv1.PauseQueueRequest{Name: c.queueName(name)}
+	return c.onQueue(ctx, "pause", name, sending(rpc.PauseQueue, q))
 }
 
 // ResumeQueue resumes dispatching from a paused queue.
 func (c *Client) ResumeQueue(ctx context.Context, name string) error {
-	return c.onQueue(ctx, "resume", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ResumeQueue(ctx, &apiv1.ResumeQueueRequest{Name: c.queueName(name)})
-		return err
-	})
+	q := &apiv1.ResumeQueueRequest{Name: c.queueName(name)}
+	return c.onQueue(ctx, "resume", name, sending(rpc.ResumeQueue, q))
 }
 
 // DrainQueue makes a queue reject new jobs with [ErrQueueDraining]. Waiting tasks still run, as do
 // tasks that unfinished jobs add later.
 func (c *Client) DrainQueue(ctx context.Context, name string) error {
-	return c.onQueue(ctx, "drain", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.DrainQueue(ctx, &apiv1.DrainQueueRequest{Name: c.queueName(name)})
-		return err
-	})
+	q := &apiv1.DrainQueueRequest{Name: c.queueName(name)}
+	return c.onQueue(ctx, "drain", name, sending(rpc.DrainQueue, q))
 }
 
 // UndrainQueue makes a queue accept new jobs again.
 func (c *Client) UndrainQueue(ctx context.Context, name string) error {
-	return c.onQueue(ctx, "undrain", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.UndrainQueue(ctx, &apiv1.UndrainQueueRequest{Name: c.queueName(name)})
-		return err
-	})
+	q := &apiv1.UndrainQueueRequest{Name: c.queueName(name)}
+	return c.onQueue(ctx, "undrain", name, sending(rpc.UndrainQueue, q))
 }
 
 // PurgeQueue clears a queue. It cancels, with the reason QUEUE_PURGED, every job that has no
 // running task and whose runnable tasks are all in this queue. It waits for the purge and returns
 // the number of jobs. If ctx is done first, the purge continues in the cluster.
 func (c *Client) PurgeQueue(ctx context.Context, name string) (jobs int, err error) {
-	err = c.onQueue(ctx, "purge", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.PurgeQueue(ctx, &apiv1.PurgeQueueRequest{Name: c.queueName(name)})
-		return err
-	})
+	q := &apiv1.PurgeQueueRequest{Name: c.queueName(name)}
+	err = c.onQueue(ctx, "purge", name, sending(rpc.PurgeQueue, q))
 	for err == nil {
 		var q *QueueStatus
 		if q, err = c.Queue(ctx, name); err == nil && !q.GetJobs().GetPurging() {
@@ -188,10 +163,8 @@ const purgePoll = 50 * time.Millisecond
 
 // SetBudget sets the cluster-wide admission limit. By default there is none.
 func (c *Client) SetBudget(ctx context.Context, b Budget) error {
-	err := c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.SetBudget(ctx, &apiv1.SetBudgetRequest{Budget: b.message()})
-		return err
-	})
+	q := &apiv1.SetBudgetRequest{Budget: b.message()}
+	err := c.retry(ctx, writeCall, sending(rpc.SetBudget, q))
 	if err != nil {
 		return fmt.Errorf("sdk: set the cluster's budget: %w", err)
 	}
@@ -302,17 +275,11 @@ func (c *Client) DeleteLimit(ctx context.Context, l Limit) error {
 
 // Limits lists the namespace's limits in order of creation.
 func (c *Client) Limits(ctx context.Context) (all []*LimitStatus, err error) {
-	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListLimits(ctx, &apiv1.ListLimitsRequest{Namespace: c.cfg.Namespace})
-		if err == nil {
-			all = res.Limits
-		}
-		return err
-	})
+	res, err := c.unary(ctx, readCall, rpc.ListLimits, &apiv1.ListLimitsRequest{Namespace: c.cfg.Namespace})
 	if err != nil {
 		return nil, fmt.Errorf("sdk: list limits: %w", err)
 	}
-	return all, nil
+	return res.GetLimits(), nil
 }
 
 // onLimit changes a limit. For done, see mutate.

@@ -116,10 +116,8 @@ func (c *Client) SetSchedule(ctx context.Context, s Schedule, job RawJob, opts .
 	if err != nil {
 		return fmt.Errorf("sdk: set schedule %s: %w", s.Name, err)
 	}
-	return c.mutate(ctx, "set schedule "+s.Name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.SetSchedule(ctx, &apiv1.SetScheduleRequest{Schedule: message})
-		return err
-	}, nil)
+	q := &apiv1.SetScheduleRequest{Schedule: message}
+	return c.mutate(ctx, "set schedule "+s.Name, sending(rpc.SetSchedule, q), nil)
 }
 
 // message converts the schedule to its API form. It rejects negative values, which the API would
@@ -172,27 +170,21 @@ func (c *Client) setScheduledJob(ctx context.Context, m *apiv1.Schedule, job Raw
 
 // DeleteSchedule deletes a schedule. Its running jobs continue.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
-	return c.mutate(ctx, "delete schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.DeleteSchedule(ctx, &apiv1.DeleteScheduleRequest{Namespace: c.cfg.Namespace, Name: name})
-		return err
-	}, ErrNotFound)
+	q := &apiv1.DeleteScheduleRequest{Namespace: c.cfg.Namespace, Name: name}
+	return c.mutate(ctx, "delete schedule "+name, sending(rpc.DeleteSchedule, q), ErrNotFound)
 }
 
 // PauseSchedule suspends a schedule until [Client.ResumeSchedule]. Runs that fall into the pause do
 // not count as missed. note is free text.
 func (c *Client) PauseSchedule(ctx context.Context, name, note string) error {
-	return c.mutate(ctx, "pause schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.PauseSchedule(ctx, &apiv1.PauseScheduleRequest{Namespace: c.cfg.Namespace, Name: name, Note: note})
-		return err
-	}, nil)
+	q := &apiv1.PauseScheduleRequest{Namespace: c.cfg.Namespace, Name: name, Note: note}
+	return c.mutate(ctx, "pause schedule "+name, sending(rpc.PauseSchedule, q), nil)
 }
 
 // ResumeSchedule resumes a paused schedule from the current time.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
-	return c.mutate(ctx, "resume schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ResumeSchedule(ctx, &apiv1.ResumeScheduleRequest{Namespace: c.cfg.Namespace, Name: name})
-		return err
-	}, nil)
+	q := &apiv1.ResumeScheduleRequest{Namespace: c.cfg.Namespace, Name: name}
+	return c.mutate(ctx, "resume schedule "+name, sending(rpc.ResumeSchedule, q), nil)
 }
 
 // TriggerSchedule starts a schedule's job now, regardless of its times, pause and overlap policy,
@@ -202,10 +194,7 @@ func (c *Client) TriggerSchedule(ctx context.Context, name string, tick time.Tim
 	if !tick.IsZero() {
 		q.TickMs = tick.UnixMilli()
 	}
-	err = c.mutate(ctx, "trigger schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.TriggerSchedule(ctx, q)
-		return err
-	}, nil)
+	err = c.mutate(ctx, "trigger schedule "+name, sending(rpc.TriggerSchedule, q), nil)
 	return q.Id, err
 }
 

@@ -338,10 +338,7 @@ func (c *Client) createLink(
 		}
 		q.Answers = append(q.Answers, &apiv1.Answer{Label: a.Label, Value: doc})
 	}
-	err = c.mutate(ctx, what, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.CreateLink(ctx, q)
-		return err
-	}, nil)
+	err = c.mutate(ctx, what, sending(rpc.CreateLink, q), nil)
 	if err != nil {
 		return "", err
 	}

@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/sdkerr"
 	"github.com/fanfold/fanfold/sdk/internal/streams"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
@@ -173,13 +172,7 @@ func (c *Client) streamPage(
 		call.timeout += logWait
 		call.endless = true
 	}
-	err = c.retry(ctx, call, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ReadStream(ctx, q)
-		if err == nil {
-			page = res
-		}
-		return err
-	})
+	page, err = c.unary(ctx, call, rpc.ReadStream, q)
 	for _, e := range page.GetEvents() {
 		if e.Values, err = c.unseal(e.Values); err != nil {
 			break

@@ -6,7 +6,6 @@ import (
 	"reflect"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/worker"
 )
 
@@ -145,12 +144,7 @@ func (c *Client) Saved(ctx context.Context, id, step string, shard uint64) ([]*S
 }
 
 func (c *Client) listSaved(ctx context.Context, id, step string, shard uint64) (all []*apiv1.Saved, err error) {
-	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListSaved(ctx, &apiv1.ListSavedRequest{Id: id, Namespace: c.cfg.Namespace, Step: step, Shard: shard})
-		if err == nil {
-			all = res.Saved
-		}
-		return err
-	})
-	return all, err
+	q := &apiv1.ListSavedRequest{Id: id, Namespace: c.cfg.Namespace, Step: step, Shard: shard}
+	res, err := c.unary(ctx, readCall, rpc.ListSaved, q)
+	return res.GetSaved(), err
 }

@@ -231,9 +231,7 @@ func errorType(err error) string {
 			if !strings.HasPrefix(t, "*fmt.") && !(name != "" && t == "*errors.errorString") {
 				return t
 			}
-			if name == "" {
-				name = t
-			}
+			name = cmp.Or(name, t)
 		}
 		err = errors.Unwrap(err)
 	}

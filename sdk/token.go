@@ -6,7 +6,6 @@ import (
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
@@ -48,10 +47,7 @@ func (c *Client) CreateToken(ctx context.Context, t Token) (secret string, err e
 	if !t.Expires.IsZero() {
 		q.ExpiresMs = t.Expires.UnixMilli()
 	}
-	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.CreateToken(ctx, q)
-		return err
-	})
+	err = c.retry(ctx, writeCall, sending(rpc.CreateToken, q))
 	if err != nil {
 		return "", fmt.Errorf("sdk: create token %s: %w", t.Name, err)
 	}
@@ -60,24 +56,16 @@ func (c *Client) CreateToken(ctx context.Context, t Token) (secret string, err e
 
 // Tokens lists the tokens of the cluster by name.
 func (c *Client) Tokens(ctx context.Context) (all []*TokenStatus, err error) {
-	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListTokens(ctx, &apiv1.ListTokensRequest{})
-		if err == nil {
-			all = res.GetTokens()
-		}
-		return err
-	})
+	res, err := c.unary(ctx, readCall, rpc.ListTokens, &apiv1.ListTokensRequest{})
 	if err != nil {
 		return nil, fmt.Errorf("sdk: list tokens: %w", err)
 	}
-	return all, nil
+	return res.GetTokens(), nil
 }
 
 // RevokeToken revokes a token, taking effect within seconds. It returns [ErrNotFound] if there is
 // no such token. Unless the nodes have a secret, it returns [ErrConflict] for the last token.
 func (c *Client) RevokeToken(ctx context.Context, name string) error {
-	return c.mutate(ctx, "revoke token "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.DeleteToken(ctx, &apiv1.DeleteTokenRequest{Name: name})
-		return err
-	}, ErrNotFound)
+	q := &apiv1.DeleteTokenRequest{Name: name}
+	return c.mutate(ctx, "revoke token "+name, sending(rpc.DeleteToken, q), ErrNotFound)
 }

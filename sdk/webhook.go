@@ -22,17 +22,11 @@ type WebhookEndpointStatus = apiv1.WebhookEndpointStatus
 
 // Webhooks lists the webhook sources and endpoints of the client's namespace, by name.
 func (c *Client) Webhooks(ctx context.Context) (sources []*WebhookSourceStatus, endpoints []*WebhookEndpointStatus, err error) {
-	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		r, err := api.ListWebhooks(ctx, &apiv1.ListWebhooksRequest{Namespace: c.cfg.Namespace})
-		if err == nil {
-			sources, endpoints = r.Sources, r.Endpoints
-		}
-		return err
-	})
+	res, err := c.unary(ctx, readCall, rpc.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: c.cfg.Namespace})
 	if err != nil {
 		return nil, nil, fmt.Errorf("sdk: webhooks: %w", err)
 	}
-	return sources, endpoints, nil
+	return res.GetSources(), res.GetEndpoints(), nil
 }
 
 func (c *Client) hasEndpoint(ctx context.Context, name string) (bool, error) {
@@ -50,10 +44,8 @@ func (c *Client) changeWebhook(ctx context.Context, n *apiv1.WebhookName, change
 	if change == "delete" {
 		done = ErrNotFound
 	}
-	return c.mutate(ctx, change+" webhook "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ChangeWebhook(ctx, &apiv1.ChangeWebhookRequest{Name: n, Change: change})
-		return err
-	}, done)
+	q := &apiv1.ChangeWebhookRequest{Name: n, Change: change}
+	return c.mutate(ctx, change+" webhook "+name, sending(rpc.ChangeWebhook, q), done)
 }
 
 func (c *Client) sourceName(name string) *apiv1.WebhookName {
@@ -65,14 +57,7 @@ func (c *Client) endpointName(name string) *apiv1.WebhookName {
 }
 
 func (c *Client) setWebhook(ctx context.Context, q *apiv1.SetWebhookRequest) (res *apiv1.SetWebhookResponse, err error) {
-	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		r, err := api.SetWebhook(ctx, q)
-		if err == nil {
-			res = r
-		}
-		return err
-	})
-	return res, err
+	return c.unary(ctx, writeCall, rpc.SetWebhook, q)
 }
 
 // Signature schemes of inbound webhooks.
@@ -288,17 +273,12 @@ func (c *Client) DeleteWebhookEndpoint(ctx context.Context, name string) error {
 
 // TestWebhookEndpoint sends a webhook.test event and returns the delivery's ID.
 func (c *Client) TestWebhookEndpoint(ctx context.Context, name string) (id string, err error) {
-	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		r, err := api.ChangeWebhook(ctx, &apiv1.ChangeWebhookRequest{Name: c.endpointName(name), Change: "test"})
-		if err == nil {
-			id = r.Delivery
-		}
-		return err
-	})
+	q := &apiv1.ChangeWebhookRequest{Name: c.endpointName(name), Change: "test"}
+	res, err := c.unary(ctx, writeCall, rpc.ChangeWebhook, q)
 	if err != nil {
 		return "", fmt.Errorf("sdk: test webhook %s: %w", name, err)
 	}
-	return id, nil
+	return res.GetDelivery(), nil
 }
 
 // VerifyWebhook verifies a delivery in a receiver. It must be signed with one of secrets, in the
@@ -345,14 +325,7 @@ func (c *Client) Delivery(ctx context.Context, id string) (*Delivery, error) {
 }
 
 func (c *Client) deliveryPage(ctx context.Context, q *apiv1.ListDeliveriesRequest) (page *apiv1.ListDeliveriesResponse, err error) {
-	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		r, err := api.ListDeliveries(ctx, q)
-		if err == nil {
-			page = r
-		}
-		return err
-	})
-	return page, err
+	return c.unary(ctx, readCall, rpc.ListDeliveries, q)
 }
 
 // ReplayDelivery repeats a delivery in any state, with the same ID.
@@ -372,15 +345,9 @@ func (c *Client) ReplayDeliveries(ctx context.Context, endpoint string, since ti
 }
 
 func (c *Client) replay(ctx context.Context, q *apiv1.ReplayDeliveryRequest) (n int, err error) {
-	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		r, err := api.ReplayDelivery(ctx, q)
-		if err == nil {
-			n = int(r.Replayed)
-		}
-		return err
-	})
+	res, err := c.unary(ctx, writeCall, rpc.ReplayDelivery, q)
 	if err != nil {
 		return 0, fmt.Errorf("sdk: replay: %w", err)
 	}
-	return n, nil
+	return int(res.GetReplayed()), nil
 }

@@ -163,21 +163,15 @@ func (cfg WorkerConfig) withDefaults() (WorkerConfig, []error) {
 	if cfg.Strict && cfg.Slots == 0 {
 		errs = append(errs, errors.New("Strict requires Slots: without it each queue has its own slots"))
 	}
-	if cfg.Prefetch == 0 {
-		cfg.Prefetch = prefetchDefault
-	}
+	cfg.Prefetch = cmp.Or(cfg.Prefetch, prefetchDefault)
 	if cfg.Prefetch < NoPrefetch || cfg.Prefetch > worker.MaxSlots {
 		errs = append(errs, fmt.Errorf("Prefetch %d is neither NoPrefetch nor between 1 and 10,000", cfg.Prefetch))
 	}
-	if cfg.LeaseTTL == 0 {
-		cfg.LeaseTTL = 15 * time.Second
-	}
+	cfg.LeaseTTL = cmp.Or(cfg.LeaseTTL, 15*time.Second)
 	if cfg.LeaseTTL < time.Second || cfg.LeaseTTL > 10*time.Minute {
 		errs = append(errs, fmt.Errorf("LeaseTTL %v is not between 1 s and 10 min", cfg.LeaseTTL))
 	}
-	if cfg.DrainTimeout == 0 {
-		cfg.DrainTimeout = 25 * time.Second
-	}
+	cfg.DrainTimeout = cmp.Or(cfg.DrainTimeout, 25*time.Second)
 	if cfg.DrainTimeout < 0 {
 		errs = append(errs, fmt.Errorf("DrainTimeout %v is negative", cfg.DrainTimeout))
 	}

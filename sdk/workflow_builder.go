@@ -185,15 +185,20 @@ func (b *builder) addTask(core *taskCore) {
 
 // stepName reserves and returns the requested name or, without one, a name derived from fallback.
 func (b *builder) stepName(at, asked, fallback string) string {
-	if asked != "" && b.names[asked] {
+	return b.reserve(at, asked, fallback, "")
+}
+
+// reserve is stepName for a name that ends with suffix.
+func (b *builder) reserve(at, asked, fallback, suffix string) string {
+	if asked != "" && b.names[asked+suffix] {
 		b.fail(at, "step name %s is taken", asked)
 	}
 	name := asked
 	if name == "" {
-		name = b.freeName(fallback, "")
+		name = b.freeName(fallback, suffix)
 	}
-	b.names[name] = true
-	return name
+	b.names[name+suffix] = true
+	return name + suffix
 }
 
 // freeName returns the first of fallback, fallback-2, fallback-3 and so on that, with suffix

@@ -88,15 +88,7 @@ func refersToInput(e *dag.Expr) bool {
 
 // prefix reserves and returns a unique prefix for the steps of a nested workflow.
 func (b *builder) prefix(at, asked, fallback string) string {
-	if asked != "" && b.names[asked+"/"] {
-		b.fail(at, "step name %s is taken", asked)
-	}
-	name := asked
-	if name == "" {
-		name = b.freeName(fallback, "/")
-	}
-	b.names[name+"/"] = true
-	return name + "/"
+	return b.reserve(at, asked, fallback, "/")
 }
 
 func refersToSteps(e *dag.Expr) bool {

@@ -17,6 +17,7 @@
 package otel
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -56,9 +57,7 @@ func New(provider trace.TracerProvider, cfg Config) *Tracer {
 	if cfg.Propagator == nil {
 		cfg.Propagator = propagation.TraceContext{}
 	}
-	if cfg.Items == 0 {
-		cfg.Items = 20
-	}
+	cfg.Items = cmp.Or(cfg.Items, 20)
 	return &Tracer{tracer: provider.Tracer("github.com/fanfold/fanfold/sdk/otel"), carrier: cfg.Propagator, items: uint64(max(cfg.Items, 0))}
 }
 
