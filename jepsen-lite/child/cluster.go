@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -99,4 +100,19 @@ func Crashes(processes []*Process) error {
 		}
 	}
 	return errors.Join(all...)
+}
+
+// DirSize returns the total size of the files under dir, in bytes. It skips files that are deleted
+// while it runs.
+func DirSize(dir string) (size int64) {
+	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return nil
+		}
+		if info, err := d.Info(); err == nil {
+			size += info.Size()
+		}
+		return nil
+	})
+	return size
 }

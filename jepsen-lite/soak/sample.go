@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 const (
@@ -56,7 +56,7 @@ func record(ctx context.Context, out io.Writer, nodes *cluster, l *load) error {
 		for i := range nodeCount {
 			if m, err := nodes.scrape(ctx, i); err == nil {
 				s.Nodes = append(s.Nodes, nodeSample{
-					ID: nodeID(i), Disk: directoryBytes(nodes.dataDir(i)) / mebibyte,
+					ID: nodeID(i), Disk: float64(child.DirSize(nodes.dataDir(i))) / mebibyte,
 					State: m["fanfold_node_state_bytes"] / mebibyte, Kept: m["fanfold_node_kept_bytes"] / mebibyte,
 					Memory: m["process_resident_memory_bytes"] / mebibyte, Goroutines: m["go_goroutines"],
 				})
@@ -68,19 +68,6 @@ func record(ctx context.Context, out io.Writer, nodes *cluster, l *load) error {
 			return err
 		}
 	}
-}
-
-// directoryBytes skips files that the node deletes during the walk.
-func directoryBytes(dir string) (sum float64) {
-	_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
-		if err == nil {
-			if info, err := entry.Info(); err == nil {
-				sum += float64(info.Size())
-			}
-		}
-		return nil
-	})
-	return sum
 }
 
 func readSamples(path string) (all []sample, err error) {

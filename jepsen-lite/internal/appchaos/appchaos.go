@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log"
 	"math/rand/v2"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
@@ -178,7 +178,7 @@ func (r *run) idle(ctx context.Context) {
 }
 
 func (r *run) logIsFull() bool {
-	full := directoryBytes(filepath.Join(r.site.Nodes[0].Data, "raft")) > maxLogBytes
+	full := child.DirSize(filepath.Join(r.site.Nodes[0].Data, "raft")) > maxLogBytes
 	if full {
 		r.Note("The log has reached %d MiB, the most that a run can check.", maxLogBytes>>20)
 	}
@@ -269,16 +269,4 @@ func (r *run) term(ctx context.Context) (uint64, error) {
 			return status.GetTerm(), nil
 		}
 	}
-}
-
-func directoryBytes(dir string) (n int64) {
-	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
-		if err == nil {
-			if info, err := d.Info(); err == nil {
-				n += info.Size()
-			}
-		}
-		return nil
-	})
-	return n
 }

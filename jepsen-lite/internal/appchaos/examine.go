@@ -139,9 +139,7 @@ func whyUnfinished(v *fsm.View, id fsm.JobID) string {
 func (r *run) hashes(ctx context.Context) (index uint64, hashes []string, err error) {
 	err = r.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.HashState(ctx, &apiv1.HashStateRequest{})
-		if err == nil {
-			index = res.GetIndex()
-		}
+		index = res.GetIndex()
 		return err
 	})
 	if err != nil {

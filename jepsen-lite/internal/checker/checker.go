@@ -55,22 +55,8 @@ func lastOf(e *evidence.Evidence) func(fsm.JobID) *fsm.JobView {
 }
 
 // scheduledJobs returns the jobs in the final state that were created by schedules.
-func scheduledJobs(e *evidence.Evidence) (made []*fsm.JobView) {
-	v := e.Ledger.Machine.View()
-	defer v.Close()
-	for after, more := (fsm.JobID{}), true; more; more = !after.IsZero() {
-		page, next, err := v.Jobs(fsm.JobFilter{}, after, 1000)
-		if err != nil {
-			return made
-		}
-		for _, j := range page {
-			if j.Schedule != "" {
-				made = append(made, j)
-			}
-		}
-		after = next
-	}
-	return made
+func scheduledJobs(e *evidence.Evidence) []*fsm.JobView {
+	return slices.DeleteFunc(e.Jobs(fsm.JobFilter{}), func(j *fsm.JobView) bool { return j.Schedule == "" })
 }
 
 // totals returns a function that reports the number of tasks in a step of a job.

@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -225,9 +226,7 @@ func (s *schedule) decide(due []int64, index uint64, now int64) {
 	keep := 1
 	if s.set.Missed == fsmpb.Missed_MISSED_FIRE_ALL {
 		keep = int(s.set.MissedMax)
-		if keep == 0 {
-			keep = 100
-		}
+		keep = cmp.Or(keep, 100)
 	}
 	if len(due) > 1 && keep > 1 && s.set.Overlap != fsmpb.Overlap_OVERLAP_ALLOW && s.version >= stoppingVersion {
 		s.skipped = "it was catching up under an overlap policy" // fsm/internal/queuemodel covers this case

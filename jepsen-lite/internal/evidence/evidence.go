@@ -5,6 +5,7 @@ package evidence
 import (
 	"time"
 
+	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/committedlog"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/history"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -187,4 +188,21 @@ type Submissions struct {
 	// their jobs. Unlike the other counts, they include jobs without a key, such as child jobs.
 	Repeated      int `json:"repeated"`
 	RepeatedTasks int `json:"repeated_tasks"`
+}
+
+// Jobs returns the jobs of the final state that match a filter.
+func (e *Evidence) Jobs(filter fsm.JobFilter) (all []*fsm.JobView) {
+	v := e.Ledger.Machine.View()
+	defer v.Close()
+	for after := (fsm.JobID{}); ; {
+		page, next, err := v.Jobs(filter, after, 1000)
+		if err != nil {
+			return all
+		}
+		all = append(all, page...)
+		if next.IsZero() {
+			return all
+		}
+		after = next
+	}
 }

@@ -1,6 +1,7 @@
 package nemesis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -149,9 +150,7 @@ func checkFailures(lines string) error {
 		if _, err := fmt.Sscan(line, &attempt, &job, &ms); err != nil {
 			return fmt.Errorf("invalid record of a failure %q: %w", line, err)
 		}
-		if firstMS == 0 {
-			firstMS = ms
-		}
+		firstMS = cmp.Or(firstMS, ms)
 		if attempt > 1 && ms > firstMS+noticeWithin.Milliseconds() {
 			retried = append(retried, job)
 		}

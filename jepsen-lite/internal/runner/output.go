@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
 )
 
@@ -94,22 +94,9 @@ func (t *trial) readVitals() (all []evidence.NodeVitals, err error) {
 			v.After = now
 		}))
 		for _, part := range []string{"raft", "state"} {
-			v.Bytes[part] = sizeOf(filepath.Join(n.Data, part))
+			v.Bytes[part] = child.DirSize(filepath.Join(n.Data, part))
 		}
 		all = append(all, v)
 	}
 	return all, err
-}
-
-// sizeOf returns the total size of the files below dir.
-func sizeOf(dir string) (bytes int64) {
-	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
-		if err == nil && !d.IsDir() {
-			if info, err := d.Info(); err == nil {
-				bytes += info.Size()
-			}
-		}
-		return nil // skip files that are deleted during the walk
-	})
-	return bytes
 }

@@ -358,9 +358,7 @@ func (t *trial) hashesOnce(ctx context.Context) (all bool, err error) {
 	var index uint64
 	err = t.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		answer, err := api.HashState(ctx, &apiv1.HashStateRequest{})
-		if err == nil {
-			index = answer.GetIndex()
-		}
+		index = answer.GetIndex()
 		return err
 	})
 	if err != nil {

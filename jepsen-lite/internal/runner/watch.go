@@ -120,9 +120,7 @@ func (w *watcher) probe(ctx context.Context) {
 		var index uint64
 		err := w.t.client.Call(call, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 			answer, err := api.HashState(ctx, &apiv1.HashStateRequest{})
-			if err == nil {
-				index = answer.GetIndex()
-			}
+			index = answer.GetIndex()
 			return err
 		})
 		if err != nil {

@@ -3,6 +3,7 @@ package simulation
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -40,10 +41,7 @@ func (r *Runner) Run(ctx context.Context, p Plan) (*Result, error) {
 			return nil, err
 		}
 	}
-	timeout := r.Timeout
-	if timeout == 0 {
-		timeout = 2 * time.Minute
-	}
+	timeout := cmp.Or(r.Timeout, 2*time.Minute)
 	type answer struct {
 		result *Result
 		err    error

@@ -308,11 +308,7 @@ func (s *Site) Status(ctx context.Context, n *Node) (*apiv1.ClusterStatusRespons
 	if err != nil {
 		return nil, err
 	}
-	answer, err := api.ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
-	if err != nil {
-		return nil, err
-	}
-	return answer, nil
+	return api.ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
 }
 
 // API returns a client for one node that bypasses network faults.

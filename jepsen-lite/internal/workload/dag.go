@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/fanfold/fanfold/dag"
@@ -36,17 +35,10 @@ func init() {
 }
 
 func runDAG(ctx context.Context, l *Load) error {
-	var clients sync.WaitGroup
-	for c := range l.Clients {
-		clients.Go(func() {
-			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
-			for n := 0; ctx.Err() == nil; n++ {
-				key := fmt.Sprintf("c%d-%d-%d", c, n, r.Uint64N(1<<40))
-				runGraph(ctx, l, "c"+strconv.Itoa(c), key, r)
-			}
-		})
-	}
-	clients.Wait()
+	runClients(ctx, l, func(client, key string, r *rand.Rand) {
+		key = fmt.Sprintf("%s-%d", key, r.Uint64N(1<<40))
+		runGraph(ctx, l, client, key, r)
+	})
 	return nil
 }
 

@@ -69,15 +69,9 @@ func runFiles(ctx context.Context, l *Load) error {
 	fileHarms.Store(l.Dir, &harms)
 	var all sync.WaitGroup
 	all.Go(func() { harmFiles(ctx, l, &harms) })
-	for c := range l.Clients {
-		all.Go(func() {
-			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
-			for n := 0; ctx.Err() == nil; n++ {
-				key := fmt.Sprintf("c%d-%d-%d", c, n, 10+r.IntN(51))
-				runFileJob(ctx, l, "c"+strconv.Itoa(c), key)
-			}
-		})
-	}
+	runClients(ctx, l, func(client, key string, r *rand.Rand) {
+		runFileJob(ctx, l, client, fmt.Sprintf("%s-%d", key, 10+r.IntN(51)))
+	})
 	all.Wait()
 	return nil
 }
@@ -90,15 +84,9 @@ func runFileJob(ctx context.Context, l *Load, client, key string) {
 	}
 	call, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	id, err := l.Do(client, "submit", key, "", func() (string, error) {
-		job, err := fileTokens.Submit(call, l.Client, data.List(tokens...), sdk.JobKey(key))
-		if err != nil {
-			return "", err
-		}
-		return job.ID(), nil
-	})
+	job, err := submitKeyed(call, l, client, key, fileTokens, data.List(tokens...))
 	if err == nil {
-		_ = awaitFiles(call, l, client, id)
+		_ = awaitFiles(call, l, client, job.ID())
 	}
 }
 

@@ -120,15 +120,8 @@ func callDesk(ctx context.Context, l *Load, client, name string, timeout time.Du
 func runRelay(ctx context.Context, l *Load, client, name string) {
 	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	var job *sdk.Job[bool]
-	_, err := l.Do(client, "submit", name, "", func() (_ string, err error) {
-		job, err = relay.Submit(ctx, l.Client, name, sdk.JobKey(name), sdk.Header(relayHeader, name),
-			sdk.Unique(sdk.UniqueConfig{Key: groupOf(name), OnConflict: sdk.Wait, SharedScope: "chaos"}))
-		if err != nil {
-			return "", err
-		}
-		return job.ID(), nil
-	})
+	job, err := submitKeyed(ctx, l, client, name, relay, name, sdk.Header(relayHeader, name),
+		sdk.Unique(sdk.UniqueConfig{Key: groupOf(name), OnConflict: sdk.Wait, SharedScope: "chaos"}))
 	if err == nil {
 		_ = awaitRelay(ctx, l, client, job.ID())
 	}

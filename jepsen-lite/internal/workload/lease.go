@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"strconv"
 	"sync"
 	"time"
 
@@ -70,20 +69,13 @@ func runLease(ctx context.Context, l *Load) error {
 		return err
 	}
 	leaseSinks.Store(l.Dir, s)
-	var clients sync.WaitGroup
-	for c := range l.Clients {
-		clients.Go(func() {
-			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
-			for n := 0; ctx.Err() == nil; n++ {
-				in := stall{Sink: s.listener.Addr().String(), Key: fmt.Sprintf("c%d-%d", c, n), StallMS: r.Int64N(50), Zombie: r.IntN(3) == 0}
-				if r.IntN(10) == 0 {
-					in.StallMS = r.Int64N(2 * leaseTTL.Milliseconds())
-				}
-				runJob(ctx, l, "c"+strconv.Itoa(c), in.Key, stallTask, in)
-			}
-		})
-	}
-	clients.Wait()
+	runClients(ctx, l, func(client, key string, r *rand.Rand) {
+		in := stall{Sink: s.listener.Addr().String(), Key: key, StallMS: r.Int64N(50), Zombie: r.IntN(3) == 0}
+		if r.IntN(10) == 0 {
+			in.StallMS = r.Int64N(2 * leaseTTL.Milliseconds())
+		}
+		runJob(ctx, l, client, in.Key, stallTask, in)
+	})
 	return nil
 }
 

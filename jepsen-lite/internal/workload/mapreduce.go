@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
@@ -62,17 +61,10 @@ func init() {
 }
 
 func runMapReduce(ctx context.Context, l *Load) error {
-	var clients sync.WaitGroup
-	for c := range l.Clients {
-		clients.Go(func() {
-			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
-			for n := 0; ctx.Err() == nil; n++ {
-				key := fmt.Sprintf("c%d-%d-%d", c, n, 20+r.IntN(181))
-				runJob(ctx, l, "c"+strconv.Itoa(c), key, mapReduce, tokensOf(key))
-			}
-		})
-	}
-	clients.Wait()
+	runClients(ctx, l, func(client, key string, r *rand.Rand) {
+		key = fmt.Sprintf("%s-%d", key, 20+r.IntN(181))
+		runJob(ctx, l, client, key, mapReduce, tokensOf(key))
+	})
 	return nil
 }
 
@@ -98,12 +90,7 @@ func settleMapReduce(ctx context.Context, l *Load) error {
 // checkMapReduce compares every result with the tokens of its job.
 func checkMapReduce(e *evidence.Evidence) []evidence.Verdict {
 	exact := evidence.Verdict{ID: "D3", Rule: "a reduce receives exactly one result from each mapper"}
-	keys := map[string]string{}
-	for _, op := range e.Ops {
-		if op.Kind == "submit" && op.Outcome == history.OK {
-			keys[op.Value] = op.Key
-		}
-	}
+	keys := keysByJob(e)
 	for _, op := range e.Ops {
 		if op.Kind != "await" || op.Outcome != history.OK {
 			continue

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"strconv"
 	"sync"
 	"time"
@@ -40,17 +41,10 @@ const (
 )
 
 func runRestore(ctx context.Context, l *Load) error {
-	var clients sync.WaitGroup
-	for c := range l.Clients {
-		clients.Go(func() {
-			name := "c" + strconv.Itoa(c)
-			for n := 0; ctx.Err() == nil; n++ {
-				runFence(ctx, l, name, fmt.Sprintf("%s-%d", name, n))
-			}
-		})
-	}
-	backUp(ctx, l, backupEvery)
-	clients.Wait()
+	var backups sync.WaitGroup
+	backups.Go(func() { backUp(ctx, l, backupEvery) })
+	runClients(ctx, l, func(client, key string, _ *rand.Rand) { runFence(ctx, l, client, key) })
+	backups.Wait()
 	return nil
 }
 
@@ -58,15 +52,9 @@ func runRestore(ctx context.Context, l *Load) error {
 func runFence(ctx context.Context, l *Load, client, key string) {
 	call, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)
 	defer cancel()
-	id, err := l.Do(client, "submit", key, "", func() (string, error) {
-		job, err := fenceTask.Submit(call, l.Client, key, sdk.JobKey(key))
-		if err != nil {
-			return "", err
-		}
-		return job.ID(), nil
-	})
+	job, err := submitKeyed(call, l, client, key, fenceTask, key)
 	if err == nil {
-		_, _ = l.Do(client, "await", id, "", func() (string, error) { return fenceIn(call, l.Client, id) })
+		_, _ = l.Do(client, "await", job.ID(), "", func() (string, error) { return fenceIn(call, l.Client, job.ID()) })
 	}
 }
 

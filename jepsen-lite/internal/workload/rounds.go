@@ -6,16 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/committedlog"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/history"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -89,31 +86,23 @@ func init() {
 }
 
 func runRounds(ctx context.Context, l *Load) error {
-	var clients sync.WaitGroup
-	for c := range l.Clients {
-		clients.Go(func() {
-			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
-			client := "c" + strconv.Itoa(c)
-			for n := 0; ctx.Err() == nil; n++ {
-				id := submitRounds(ctx, l, client, fmt.Sprintf("%s-%d", client, n))
-				if id == "" {
-					continue
-				}
-				for range r.IntN(3) {
-					pauseOrResume(ctx, l, client, "pause", id)
-					wait.Sleep(ctx, time.Duration(r.IntN(50))*time.Millisecond) // so that running tasks finish meanwhile
-					pauseOrResume(ctx, l, client, "resume", id)
-				}
-				await, cancel := context.WithTimeout(ctx, opTimeout)
-				_, _ = l.Do(client, "await", id, "", func() (string, error) {
-					_, err := rounds.Attach(l.Client, id).Await(await)
-					return "", err
-				})
-				cancel()
-			}
+	runClients(ctx, l, func(client, key string, r *rand.Rand) {
+		id := submitRounds(ctx, l, client, key)
+		if id == "" {
+			return
+		}
+		for range r.IntN(3) {
+			pauseOrResume(ctx, l, client, "pause", id)
+			wait.Sleep(ctx, time.Duration(r.IntN(50))*time.Millisecond) // so that running tasks finish meanwhile
+			pauseOrResume(ctx, l, client, "resume", id)
+		}
+		await, cancel := context.WithTimeout(ctx, opTimeout)
+		_, _ = l.Do(client, "await", id, "", func() (string, error) {
+			_, err := rounds.Attach(l.Client, id).Await(await)
+			return "", err
 		})
-	}
-	clients.Wait()
+		cancel()
+	})
 	return nil
 }
 
@@ -121,17 +110,11 @@ func runRounds(ctx context.Context, l *Load) error {
 func submitRounds(ctx context.Context, l *Load, client, key string) string {
 	call, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	id, err := l.Do(client, "submit", key, "", func() (string, error) {
-		job, err := rounds.Submit(call, l.Client, round{Key: key}, sdk.JobKey(key))
-		if err != nil {
-			return "", err
-		}
-		return job.ID(), nil
-	})
+	job, err := submitKeyed(call, l, client, key, rounds, round{Key: key})
 	if err != nil {
 		return ""
 	}
-	return id
+	return job.ID()
 }
 
 func pauseOrResume(ctx context.Context, l *Load, client, how, id string) {
@@ -147,12 +130,7 @@ func pauseOrResume(ctx context.Context, l *Load, client, how, id string) {
 
 // settleRounds resumes all jobs and waits for them.
 func settleRounds(ctx context.Context, l *Load) error {
-	seen := map[string]bool{}
-	for _, op := range l.History.Ops() {
-		if op.Kind != "submit" || op.Outcome != history.OK || seen[op.Value] {
-			continue
-		}
-		seen[op.Value] = true
+	for _, op := range acknowledged(l.History.Ops()) {
 		pauseOrResume(ctx, l, "settle", "resume", op.Value)
 		if _, err := l.Do("settle", "await", op.Value, "", func() (string, error) {
 			_, err := rounds.Attach(l.Client, op.Value).Await(ctx)
@@ -169,20 +147,13 @@ func checkRounds(e *evidence.Evidence) []evidence.Verdict {
 	v := e.Ledger.Machine.View()
 	defer v.Close()
 	var results []round
-	for after, more := (fsm.JobID{}), true; more; more = !after.IsZero() {
-		page, next, err := v.Jobs(fsm.JobFilter{Workflow: rounds.Name(), State: fsm.JobSuccess}, after, 1000)
-		if err != nil {
-			break
+	for _, j := range e.Jobs(fsm.JobFilter{Workflow: rounds.Name(), State: fsm.JobSuccess}) {
+		var doc strings.Builder
+		r := round{Key: j.ID.String()}
+		if err := v.JobResult(&doc, j.ID); err == nil {
+			_ = json.Unmarshal([]byte(doc.String()), &r) // an invalid result counts as zero rounds
 		}
-		for _, j := range page {
-			var doc strings.Builder
-			r := round{Key: j.ID.String()}
-			if err := v.JobResult(&doc, j.ID); err == nil {
-				_ = json.Unmarshal([]byte(doc.String()), &r) // an invalid result counts as zero rounds
-			}
-			results = append(results, r)
-		}
-		after = next
+		results = append(results, r)
 	}
 	return []evidence.Verdict{judgeRounds(results), judgePauses(e.Ledger.Entries)}
 }

@@ -11,8 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"sync"
 	"time"
 
 	"github.com/fanfold/fanfold/fsm"
@@ -40,17 +38,9 @@ func init() {
 }
 
 func runSagas(ctx context.Context, l *Load) error {
-	var clients sync.WaitGroup
-	for c := range l.Clients {
-		clients.Go(func() {
-			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
-			client := "c" + strconv.Itoa(c)
-			for n := 0; ctx.Err() == nil; n++ {
-				placeOrder(ctx, l, r, client, fmt.Sprintf("%s-%d", client, n))
-			}
-		})
-	}
-	clients.Wait()
+	runClients(ctx, l, func(client, key string, r *rand.Rand) {
+		placeOrder(ctx, l, r, client, key)
+	})
 	return nil
 }
 

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -57,27 +56,19 @@ func init() {
 }
 
 func runSignals(ctx context.Context, l *Load) error {
-	var clients sync.WaitGroup
-	for c := range l.Clients {
-		clients.Go(func() {
-			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
-			client := "c" + strconv.Itoa(c)
-			for n := 0; ctx.Err() == nil; n++ {
-				// The key ends with the number of signals sent by subject. The first of them is
-				// sent before the job exists.
-				bySubject := r.IntN(signalsPerJob + 1)
-				key := fmt.Sprintf("%s-%d-%d", client, n, bySubject)
-				if bySubject > 0 {
-					sendWord(ctx, l, client, key, "", 0, r.IntN(3) == 0)
-				}
-				id := runListener(ctx, l, client, key)
-				for i := min(bySubject, 1); i < signalsPerJob; i++ {
-					sendWord(ctx, l, client, key, id, i, r.IntN(3) == 0)
-				}
-			}
-		})
-	}
-	clients.Wait()
+	runClients(ctx, l, func(client, key string, r *rand.Rand) {
+		// The key ends with the number of signals sent by subject. The first of them is
+		// sent before the job exists.
+		bySubject := r.IntN(signalsPerJob + 1)
+		key = fmt.Sprintf("%s-%d", key, bySubject)
+		if bySubject > 0 {
+			sendWord(ctx, l, client, key, "", 0, r.IntN(3) == 0)
+		}
+		id := runListener(ctx, l, client, key)
+		for i := min(bySubject, 1); i < signalsPerJob; i++ {
+			sendWord(ctx, l, client, key, id, i, r.IntN(3) == 0)
+		}
+	})
 	return nil
 }
 
@@ -85,17 +76,11 @@ func runSignals(ctx context.Context, l *Load) error {
 func runListener(ctx context.Context, l *Load, client, key string) string {
 	call, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	id, err := l.Do(client, "submit", key, "", func() (string, error) {
-		job, err := listener.Submit(call, l.Client, key, sdk.JobKey(key))
-		if err != nil {
-			return "", err
-		}
-		return job.ID(), nil
-	})
+	job, err := submitKeyed(call, l, client, key, listener, key)
 	if err != nil {
 		return ""
 	}
-	return id
+	return job.ID()
 }
 
 // sendWord sends a job its ith signal. A repeat uses the same address and key, so that it is
@@ -133,12 +118,7 @@ func settleSignals(ctx context.Context, l *Load) error {
 			runListener(ctx, l, "settle", op.Key)
 		}
 	}
-	seen := map[string]bool{}
-	for _, op := range l.History.Ops() {
-		if op.Kind != "submit" || op.Outcome != history.OK || seen[op.Value] {
-			continue
-		}
-		seen[op.Value] = true
+	for _, op := range acknowledged(l.History.Ops()) {
 		for i := range signalsPerJob {
 			sendWord(ctx, l, "settle", op.Key, op.Value, i, false)
 		}
@@ -191,20 +171,13 @@ func checkSignals(e *evidence.Evidence) []evidence.Verdict {
 func listeners(e *evidence.Evidence) (all []listened) {
 	v := e.Ledger.Machine.View()
 	defer v.Close()
-	for after, more := (fsm.JobID{}), true; more; more = !after.IsZero() {
-		page, next, err := v.Jobs(fsm.JobFilter{Workflow: listener.Name(), State: fsm.JobSuccess}, after, 1000)
-		if err != nil {
-			return all
+	for _, j := range e.Jobs(fsm.JobFilter{Workflow: listener.Name(), State: fsm.JobSuccess}) {
+		var doc strings.Builder
+		var h words
+		if err := v.JobResult(&doc, j.ID); err != nil || json.Unmarshal([]byte(doc.String()), &h) != nil {
+			h = words{} // an invalid result counts as no signals
 		}
-		for _, j := range page {
-			var doc strings.Builder
-			var h words
-			if err := v.JobResult(&doc, j.ID); err != nil || json.Unmarshal([]byte(doc.String()), &h) != nil {
-				h = words{} // an invalid result counts as no signals
-			}
-			all = append(all, listened{j.ID.String(), []string{h.A.Key, h.B.Key, h.C.Key}})
-		}
-		after = next
+		all = append(all, listened{j.ID.String(), []string{h.A.Key, h.B.Key, h.C.Key}})
 	}
 	return all
 }

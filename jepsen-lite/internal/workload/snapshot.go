@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/internal/evidence"
@@ -49,51 +48,26 @@ func blob(key string) string {
 }
 
 func runSnapshot(ctx context.Context, l *Load) error {
-	var clients sync.WaitGroup
-	for c := range l.Clients {
-		clients.Go(func() {
-			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
-			for n := 0; ctx.Err() == nil; n++ {
-				size := minBlob + r.IntN(1024)
-				if r.IntN(8) == 0 {
-					size = minBlob + r.IntN(maxBlob)
-				}
-				key := fmt.Sprintf("c%d-%d-%d", c, n, size)
-				runJob(ctx, l, "c"+strconv.Itoa(c), key, blobTask, blob(key))
-			}
-		})
-	}
-	clients.Wait()
+	runClients(ctx, l, func(client, key string, r *rand.Rand) {
+		size := minBlob + r.IntN(1024)
+		if r.IntN(8) == 0 {
+			size = minBlob + r.IntN(maxBlob)
+		}
+		key = fmt.Sprintf("%s-%d", key, size)
+		runJob(ctx, l, client, key, blobTask, blob(key))
+	})
 	return nil
 }
 
 func settleSnapshot(ctx context.Context, l *Load) error {
-	if err := awaitAll(l, func(id string) error {
-		_, err := blobTask.Attach(l.Client, id).Await(ctx)
-		return err
-	}); err != nil {
-		return err
-	}
-	_, err := l.Do("settle", "submit", "settle-0-100", "", func() (string, error) {
-		job, err := blobTask.Submit(ctx, l.Client, blob("settle-0-100"), sdk.JobKey("settle-0-100"))
-		if err != nil {
-			return "", err
-		}
-		_, err = job.Await(ctx)
-		return job.ID(), err
-	})
-	return err
+	const key = "settle-0-100"
+	return settleTask(ctx, l, blobTask, key, blob(key))
 }
 
 func checkSnapshot(e *evidence.Evidence) []evidence.Verdict {
 	right := evidence.Verdict{ID: "S2", Rule: "every result that a client received is correct"}
 	sent := evidence.Verdict{ID: "X4", Rule: "a snapshot is installed completely or not at all", Count: e.Output.Installed()}
-	keys := map[string]string{}
-	for _, op := range e.Ops {
-		if op.Kind == "submit" && op.Outcome == history.OK {
-			keys[op.Value] = op.Key
-		}
-	}
+	keys := keysByJob(e)
 	for _, op := range e.Ops {
 		if op.Kind != "await" || op.Outcome != history.OK {
 			continue

@@ -71,15 +71,9 @@ func runOne(ctx context.Context, l *Load, n int) {
 	call, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)
 	defer cancel()
 	client, key := "c"+strconv.Itoa(n%l.Clients), "s"+strconv.Itoa(n)
-	id, err := l.Do(client, "submit", key, "", func() (string, error) {
-		job, err := fenceTask.Submit(call, l.Client, key, sdk.JobKey(key))
-		if err != nil {
-			return "", err
-		}
-		return job.ID(), nil
-	})
+	job, err := submitKeyed(call, l, client, key, fenceTask, key)
 	if err == nil && n%steadyAsked == 0 {
-		_, _ = l.Do(client, "await", id, "", func() (string, error) { return fenceIn(call, l.Client, id) })
+		_, _ = l.Do(client, "await", job.ID(), "", func() (string, error) { return fenceIn(call, l.Client, job.ID()) })
 	}
 }
 

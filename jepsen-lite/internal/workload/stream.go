@@ -58,16 +58,9 @@ const (
 )
 
 func runStream(ctx context.Context, l *Load) error {
-	var clients sync.WaitGroup
-	for c := range l.Clients {
-		clients.Go(func() {
-			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
-			for n := 0; ctx.Err() == nil; n++ {
-				readJob(ctx, l, "c"+strconv.Itoa(c), fmt.Sprintf("c%d-%d", c, n), r.Uint64())
-			}
-		})
-	}
-	clients.Wait()
+	runClients(ctx, l, func(client, key string, r *rand.Rand) {
+		readJob(ctx, l, client, key, r.Uint64())
+	})
 	return nil
 }
 

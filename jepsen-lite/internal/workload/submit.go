@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -36,27 +35,18 @@ func init() {
 }
 
 func runSubmit(ctx context.Context, l *Load) error {
-	var clients sync.WaitGroup
-	for c := range l.Clients {
-		clients.Go(func() {
-			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
-			name := "c" + strconv.Itoa(c)
-			for n := 0; ctx.Err() == nil; n++ {
-				key := fmt.Sprintf("%s-%d", name, n)
-				id := runJob(ctx, l, name, key, echoTask, key)
-				if r.IntN(5) == 0 {
-					runJob(ctx, l, name, key, echoTask, key) // a duplicate submission
-				}
-				if r.IntN(5) == 0 && id != "" {
-					runMistake(ctx, l, name, r, acknowledgedJob{id, key})
-				}
-				if r.IntN(5) == 0 {
-					runUnique(ctx, l, name, key, r)
-				}
-			}
-		})
-	}
-	clients.Wait()
+	runClients(ctx, l, func(client, key string, r *rand.Rand) {
+		id := runJob(ctx, l, client, key, echoTask, key)
+		if r.IntN(5) == 0 {
+			runJob(ctx, l, client, key, echoTask, key) // a duplicate submission
+		}
+		if r.IntN(5) == 0 && id != "" {
+			runMistake(ctx, l, client, r, acknowledgedJob{id, key})
+		}
+		if r.IntN(5) == 0 {
+			runUnique(ctx, l, client, key, r)
+		}
+	})
 	return nil
 }
 
@@ -100,21 +90,7 @@ func runUnique(ctx context.Context, l *Load, client, input string, r *rand.Rand)
 
 // settleSubmit waits for every acknowledged job, and runs one new job.
 func settleSubmit(ctx context.Context, l *Load) error {
-	if err := awaitAll(l, func(id string) error {
-		_, err := echoTask.Attach(l.Client, id).Await(ctx)
-		return err
-	}); err != nil {
-		return err
-	}
-	_, err := l.Do("settle", "submit", "settle", "", func() (string, error) {
-		job, err := echoTask.Submit(ctx, l.Client, "settle", sdk.JobKey("settle"))
-		if err != nil {
-			return "", err
-		}
-		_, err = job.Await(ctx)
-		return job.ID(), err
-	})
-	return err
+	return settleTask(ctx, l, echoTask, "settle", "settle")
 }
 
 // checkSubmit compares the clients' results with the final state.

@@ -129,18 +129,11 @@ func runTimers(ctx context.Context, l *Load) error {
 		return err
 	}
 	var clients sync.WaitGroup
-	for c := range l.Clients {
-		clients.Go(func() {
-			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
-			for n := 0; ctx.Err() == nil; n++ {
-				runTimed(ctx, l, "c"+strconv.Itoa(c), fmt.Sprintf("c%d-%d", c, n), r)
-			}
-		})
-	}
 	for c := range jotBacklog {
 		clients.Go(func() { runJots(ctx, l, "j"+strconv.Itoa(c)) })
 	}
 	clients.Go(func() { tuneTimers(ctx, l) })
+	runClients(ctx, l, func(client, key string, r *rand.Rand) { runTimed(ctx, l, client, key, r) })
 	clients.Wait()
 	return nil
 }
@@ -200,7 +193,7 @@ func runJots(ctx context.Context, l *Load, client string) {
 	for n := 0; wait.UpTo(ctx, 200*time.Millisecond); n++ {
 		key := fmt.Sprintf("%s-%d", client, n)
 		// No opTimeout: giving up on a job and submitting another would grow the backlog.
-		if job, err := submitTimed(ctx, l, client, key, jotTask, key); err == nil {
+		if job, err := submitKeyed(ctx, l, client, key, jotTask, key); err == nil {
 			_, _ = job.Await(ctx) // settleTimers checks that it finishes
 		}
 	}
@@ -232,7 +225,7 @@ func runTimed(ctx context.Context, l *Load, client, key string, r *rand.Rand) {
 func timed[In, Out any](ctx context.Context, l *Load, client, key string, u sdk.Submittable[In, Out], in In, opts ...sdk.SubmitOption) {
 	call, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	job, err := submitTimed(call, l, client, key, u, in, opts...)
+	job, err := submitKeyed(call, l, client, key, u, in, opts...)
 	if err != nil {
 		return
 	}
@@ -240,19 +233,6 @@ func timed[In, Out any](ctx context.Context, l *Load, client, key string, u sdk.
 		_, err := job.Await(call)
 		return endOf(err)
 	})
-}
-
-func submitTimed[In, Out any](
-	ctx context.Context, l *Load, client, key string, u sdk.Submittable[In, Out], in In, opts ...sdk.SubmitOption,
-) (job *sdk.Job[Out], err error) {
-	_, err = l.Do(client, "submit", key, "", func() (string, error) {
-		var err error
-		if job, err = u.Submit(ctx, l.Client, in, append(opts, sdk.JobKey(key))...); err != nil {
-			return "", err
-		}
-		return job.ID(), nil
-	})
-	return job, err
 }
 
 // endOf converts the error from Await into the job's terminal state. It returns other errors

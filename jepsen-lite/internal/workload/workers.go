@@ -8,9 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/internal/checker"
@@ -34,29 +32,16 @@ func runWorkers(ctx context.Context, l *Load) error {
 func submitRecorded(ctx context.Context, l *Load, interval time.Duration) error {
 	task := recordedTask(l.Dir)
 	pause := time.Duration(l.Clients) * interval / time.Duration(len(l.Site.Workers))
-	var clients sync.WaitGroup
-	for c := range l.Clients {
-		clients.Go(func() {
-			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
-			for n := 0; ctx.Err() == nil; n++ {
-				key, ms := fmt.Sprintf("c%d-%d", c, n), r.Int64N(500)
-				if r.IntN(6) == 0 {
-					ms = 6_000 + r.Int64N(8_000)
-				}
-				_, _ = l.Do("c"+strconv.Itoa(c), "submit", key, "", func() (string, error) {
-					call, cancel := context.WithTimeout(ctx, opTimeout)
-					defer cancel()
-					job, err := task.Submit(call, l.Client, ms, sdk.JobKey(key))
-					if err != nil {
-						return "", err
-					}
-					return job.ID(), nil
-				})
-				wait.Sleep(ctx, time.Duration(r.Int64N(int64(2*pause))))
-			}
-		})
-	}
-	clients.Wait()
+	runClients(ctx, l, func(client, key string, r *rand.Rand) {
+		ms := r.Int64N(500)
+		if r.IntN(6) == 0 {
+			ms = 6_000 + r.Int64N(8_000)
+		}
+		call, cancel := context.WithTimeout(ctx, opTimeout)
+		_, _ = submitKeyed(call, l, client, key, task, ms)
+		cancel()
+		wait.Sleep(ctx, time.Duration(r.Int64N(int64(2*pause))))
+	})
 	return nil
 }
 

@@ -6,8 +6,11 @@ package workload
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/fanfold/fanfold/dag/wording"
@@ -124,12 +127,7 @@ const opTimeout = 5 * time.Second
 
 // awaitAll calls await for every job whose submission was acknowledged.
 func awaitAll(l *Load, await func(id string) error) error {
-	seen := map[string]bool{}
-	for _, op := range l.History.Ops() {
-		if op.Kind != "submit" || op.Outcome != history.OK || seen[op.Value] {
-			continue
-		}
-		seen[op.Value] = true
+	for _, op := range acknowledged(l.History.Ops()) {
 		if err := await(op.Value); err != nil {
 			return fmt.Errorf("acknowledged job %s with key %s has no result after the faults were healed: %w", op.Value, op.Key, err)
 		}
@@ -137,19 +135,73 @@ func awaitAll(l *Load, await func(id string) error) error {
 	return nil
 }
 
+// acknowledged returns the first successful submission of each job. Its Value is the job's ID.
+func acknowledged(ops []history.Op) (first []history.Op) {
+	seen := map[string]bool{}
+	for _, op := range ops {
+		if op.Kind == "submit" && op.Outcome == history.OK && !seen[op.Value] {
+			seen[op.Value] = true
+			first = append(first, op)
+		}
+	}
+	return first
+}
+
+// runClients runs the load's clients until ctx is done. Each calls round over and over, with its
+// name, a key that no other round has, and its own random numbers, which the seed determines.
+func runClients(ctx context.Context, l *Load, round func(client, key string, r *rand.Rand)) {
+	var clients sync.WaitGroup
+	for c := range l.Clients {
+		clients.Go(func() {
+			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
+			client := "c" + strconv.Itoa(c)
+			for n := 0; ctx.Err() == nil; n++ {
+				round(client, fmt.Sprintf("%s-%d", client, n), r)
+			}
+		})
+	}
+	clients.Wait()
+}
+
+// submitKeyed submits a job under an idempotency key, and records that as one operation.
+func submitKeyed[In, Out any](
+	ctx context.Context, l *Load, client, key string, u sdk.Submittable[In, Out], in In, opts ...sdk.SubmitOption,
+) (job *sdk.Job[Out], err error) {
+	_, err = l.Do(client, "submit", key, "", func() (string, error) {
+		var err error
+		if job, err = u.Submit(ctx, l.Client, in, append(opts, sdk.JobKey(key))...); err != nil {
+			return "", err
+		}
+		return job.ID(), nil
+	})
+	return job, err
+}
+
+// settleTask waits for every acknowledged job of a task, and runs one new job.
+func settleTask(ctx context.Context, l *Load, task *sdk.Task[string, string], key, input string) error {
+	if err := awaitAll(l, func(id string) error {
+		_, err := task.Attach(l.Client, id).Await(ctx)
+		return err
+	}); err != nil {
+		return err
+	}
+	_, err := l.Do("settle", "submit", key, "", func() (string, error) {
+		job, err := task.Submit(ctx, l.Client, input, sdk.JobKey(key))
+		if err != nil {
+			return "", err
+		}
+		_, err = job.Await(ctx)
+		return job.ID(), err
+	})
+	return err
+}
+
 // runJob submits a job and waits up to opTimeout for its result. It records two operations, and
 // returns the job's ID, or "" if the submission failed.
 func runJob[In, Out any](ctx context.Context, l *Load, client, key string, u sdk.Submittable[In, Out], in In) (id string) {
 	call, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	var job *sdk.Job[Out]
-	_, err := l.Do(client, "submit", key, "", func() (string, error) {
-		var err error
-		if job, err = u.Submit(call, l.Client, in, sdk.JobKey(key)); err != nil {
-			return "", err
-		}
-		return job.ID(), nil
-	})
+	job, err := submitKeyed(call, l, client, key, u, in)
 	if err != nil {
 		return ""
 	}
@@ -158,4 +210,13 @@ func runJob[In, Out any](ctx context.Context, l *Load, client, key string, u sdk
 		return fmt.Sprint(out), err
 	})
 	return job.ID()
+}
+
+// keysByJob returns the idempotency key of each acknowledged job.
+func keysByJob(e *evidence.Evidence) map[string]string {
+	keys := map[string]string{}
+	for _, op := range acknowledged(e.Ops) {
+		keys[op.Value] = op.Key
+	}
+	return keys
 }

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"runtime"
@@ -40,9 +41,7 @@ func conditions(config CurvesConfig, version string) (Conditions, error) {
 	if config.Commit != "" {
 		c.Commit = config.Commit
 	}
-	if c.LogStore == "" {
-		c.LogStore = "default"
-	}
+	c.LogStore = cmp.Or(c.LogStore, "default")
 	kilobytes, _ := strconv.ParseFloat(strings.TrimSuffix(procField("/proc/meminfo", "MemTotal"), " kB"), 64)
 	c.Memory = kilobytes / (1 << 20)
 	var err error

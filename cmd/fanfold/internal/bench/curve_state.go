@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/resourceusage"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/jepsen-lite/plot"
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -62,7 +62,7 @@ func (m *machine) statePoint(ctx context.Context) (Values, error) {
 	if err := f.end(); err != nil {
 		return nil, err
 	}
-	values[keyDisk] = float64(resourceusage.DirSize(m.leader.Data)) / (1 << 20)
+	values[keyDisk] = float64(child.DirSize(m.leader.Data)) / (1 << 20)
 	restart, err := m.restart(ctx)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -194,12 +195,8 @@ func (c *curve) measure(ctx context.Context, config CurvesConfig, version string
 	if config.Nodes == 0 {
 		config.Nodes = max(c.nodes, 1)
 	}
-	if config.To == 0 {
-		config.To = c.maxSize
-	}
-	if config.Bound == 0 {
-		config.Bound = c.timeout
-	}
+	config.To = cmp.Or(config.To, c.maxSize)
+	config.Bound = cmp.Or(config.Bound, c.timeout)
 	result := &Curve{Name: c.name, Title: c.title, X: c.axis.Label}
 	var err error
 	if result.Conditions, err = conditions(config, version); err != nil {

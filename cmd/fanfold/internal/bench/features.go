@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -55,10 +56,7 @@ var variants = []variant{
 // drain rate as a ratio to the plain drain of the same round, because a shared machine's speed
 // varies from minute to minute.
 func features(ctx context.Context, m *machine) ([]Value, error) {
-	tasks := m.Tasks
-	if tasks == 0 {
-		tasks = 10_000
-	}
+	tasks := cmp.Or(m.Tasks, 10_000)
 	rates := make(map[string][]float64)
 	order := slices.Clone(variants)
 	err := repeat(m.Span, func() (total time.Duration, _ error) {

@@ -202,11 +202,7 @@ func (m *machine) rss(field resourceusage.MemoryField) float64 {
 
 // status returns the cluster status as m.leader reports it.
 func (m *machine) status(ctx context.Context) (*apiv1.ClusterStatusResponse, error) {
-	answer, err := m.cluster.Remote().At(m.leader.API).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
-	if err != nil {
-		return nil, err
-	}
-	return answer, nil
+	return m.cluster.Remote().At(m.leader.API).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
 }
 
 // sleep waits for d. If ctx is done first, it returns the cause.

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -71,10 +72,7 @@ func preloadOf(ctx context.Context, m *machine, task *sdk.Task[Item, Done], firs
 
 // drain measures how fast a worker finishes tasks that are already queued.
 func drain(ctx context.Context, m *machine) ([]Value, error) {
-	tasks := m.Tasks
-	if tasks == 0 {
-		tasks = 20_000
-	}
+	tasks := cmp.Or(m.Tasks, 20_000)
 	var rates []float64
 	var cpu float64
 	err := repeat(m.Span/2, func() (time.Duration, error) {
@@ -112,10 +110,7 @@ const smallBacklog = 10_000
 // backlog measures whether a large backlog costs memory or speed. It drains 10,000 tasks from an
 // otherwise empty queue, and then 10,000 from the front of a large backlog.
 func backlog(ctx context.Context, m *machine) ([]Value, error) {
-	tasks := m.Tasks
-	if tasks == 0 {
-		tasks = 1_000_000
-	}
+	tasks := cmp.Or(m.Tasks, 1_000_000)
 	if err := preload(ctx, m, 0, smallBacklog); err != nil {
 		return nil, err
 	}

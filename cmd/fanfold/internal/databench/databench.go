@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resourceusage"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -202,7 +203,7 @@ func (m *machine) measure(ctx context.Context, w *workload) (r Result, err error
 	}
 	r.Plain, r.PlainCPU = time.Since(started).Seconds(), resourceusage.CPUWithChildren(pids...)-used
 	runtime.GC() // so that collecting the baseline's garbage does not compete with the workers
-	before := resourceusage.DirSize(m.cluster.Nodes[0].Data)
+	before := child.DirSize(m.cluster.Nodes[0].Data)
 	started, used = time.Now(), resourceusage.CPUWithChildren(pids...)
 	got, err := w.run(ctx, m, paths)
 	if err != nil {
@@ -214,7 +215,7 @@ func (m *machine) measure(ctx context.Context, w *workload) (r Result, err error
 	}
 	r.Ratio = r.Fanfold / r.Plain
 	r.Rows = got.stored.Rows
-	r.Written = resourceusage.DirSize(m.cluster.Nodes[0].Data) - before
+	r.Written = child.DirSize(m.cluster.Nodes[0].Data) - before
 	for _, n := range m.cluster.Nodes {
 		r.NodeRSS = max(r.NodeRSS, resourceusage.Memory(n.Process.PID(), resourceusage.PeakRSS))
 	}

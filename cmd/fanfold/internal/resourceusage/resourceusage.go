@@ -5,9 +5,7 @@ package resourceusage
 import (
 	"bytes"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 )
@@ -80,19 +78,4 @@ func Memory(pid int, field MemoryField) int64 {
 		}
 	}
 	return -1
-}
-
-// DirSize returns the total size of the files under dir, in bytes. It skips files that are deleted
-// while it runs.
-func DirSize(dir string) (size int64) {
-	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return nil
-		}
-		if info, err := d.Info(); err == nil {
-			size += info.Size()
-		}
-		return nil
-	})
-	return size
 }
