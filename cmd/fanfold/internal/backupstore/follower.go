@@ -164,10 +164,8 @@ func (f *Follower) start(ctx context.Context) error {
 		}
 		failures.report(err)
 		_, _, _ = f.From.Changes(ctx, now.Cluster, now.Index, Claim{Broken: true})
-		select {
-		case <-ctx.Done():
+		if apiclient.Sleep(ctx, FollowEvery) != nil {
 			return nil
-		case <-time.After(FollowEvery):
 		}
 	}
 }
@@ -340,10 +338,8 @@ func (f *Follower) wakeCopying() {
 func (f *Follower) copyFiles(ctx context.Context) {
 	failures := failureLog{what: "files", note: f.Repository.Note}
 	for {
-		select {
-		case <-ctx.Done():
+		if apiclient.Sleep(ctx, FollowEvery) != nil {
 			return
-		case <-time.After(FollowEvery):
 		}
 		at := f.storedAt.Load()
 		err := f.Repository.syncFiles(ctx, false)

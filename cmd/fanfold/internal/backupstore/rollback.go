@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/fanfold/fanfold/cluster/backup"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -59,10 +59,8 @@ func (f *Follower) checkHistory(ctx context.Context) error {
 // confirmRollback is called when the cluster's log is behind the repository. A single response does
 // not prove a rollback, because one node can be a moment behind another.
 func (f *Follower) confirmRollback(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(FollowEvery / 2):
+	if err := apiclient.Sleep(ctx, FollowEvery/2); err != nil {
+		return err
 	}
 	now, _, err := f.From.Changes(ctx, "", 0, Claim{})
 	if err != nil || now.Cluster != f.cluster || now.Index >= f.at {

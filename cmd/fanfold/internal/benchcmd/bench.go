@@ -16,7 +16,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 // comparisonSpan is the default of --span with --against. Short turns give both binaries the same
@@ -195,22 +194,15 @@ func formatMiB(bytes int64) string {
 
 // benchFloodCmd is the load generator process that `bench neighbours` starts.
 func benchFloodCmd() *cobra.Command {
-	var withParent bool
 	cmd := &cobra.Command{
 		Use:    "flood KIND ADDRESSES CERTIFICATES",
 		Short:  "Generate the benchmark's noisy-neighbor load",
 		Hidden: true,
 		Args:   cli.Args(cobra.ExactArgs(3)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx := cmd.Context()
-			if withParent {
-				var cancel func()
-				ctx, cancel = child.WithParent(ctx)
-				defer cancel()
-			}
-			return bench.Flood(ctx, args[0], apiclient.Addresses(args[1]), args[2])
+			return bench.Flood(cmd.Context(), args[0], apiclient.Addresses(args[1]), args[2])
 		},
 	}
-	cmd.Flags().BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")
+	cli.EndWithParent(cmd)
 	return cmd
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/streaming"
-	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -97,7 +96,6 @@ processes with temporary data.`,
 }
 
 func benchDataWorkerCmd(a *cli.App) *cobra.Command {
-	var withParent bool
 	var profile string
 	cmd := &cobra.Command{
 		Use:    "worker",
@@ -106,11 +104,6 @@ func benchDataWorkerCmd(a *cli.App) *cobra.Command {
 		Args:   cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx := cmd.Context()
-			if withParent {
-				var cancel func()
-				ctx, cancel = child.WithParent(ctx)
-				defer cancel()
-			}
 			client, err := sdk.NewClient(sdk.ClientConfig{Addresses: apiclient.Addresses(a.Address)})
 			if err != nil {
 				return err
@@ -135,8 +128,7 @@ func benchDataWorkerCmd(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&profile, "profile", "", "directory for the CPU profile")
-	cmd.Flags().BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")
-	_ = cmd.Flags().MarkHidden(child.ParentFlag)
+	cli.EndWithParent(cmd)
 	return cmd
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 // Group returns a command that only has subcommands.
@@ -86,13 +89,9 @@ func (a *App) OnName(use, short string, complete Completion, do NameAction) *cob
 		Use:   use,
 		Short: short,
 		Args:  Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
+		RunE: a.WithClient(func(cmd *cobra.Command, client *apiclient.Client, args []string) error {
 			return do(cmd, client, namespace, args[0])
-		},
+		}),
 		ValidArgsFunction: complete,
 	}
 	NamespaceFlag(cmd, &namespace)
@@ -130,5 +129,50 @@ func addAliases(cmd *cobra.Command) {
 			}
 		}
 		addAliases(c)
+	}
+}
+
+// WithClient returns a command's RunE that passes do the client of the target cluster.
+func (a *App) WithClient(
+	do func(cmd *cobra.Command, client *apiclient.Client, args []string) error,
+) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		client, err := a.Client()
+		if err != nil {
+			return err
+		}
+		return do(cmd, client, args)
+	}
+}
+
+// Call makes a unary call to the target cluster, as apiclient.Call does.
+func (a *App) Call[Req, Res any](ctx context.Context, method apiclient.Method[Req, Res], request *Req) (*Res, error) {
+	client, err := a.Client()
+	if err != nil {
+		return nil, err
+	}
+	return apiclient.Call(ctx, client, method, request)
+}
+
+// PageFlags adds --limit and --after to a command that lists items, such as "jobs".
+func PageFlags(cmd *cobra.Command, items string, defaultSize uint32, size *uint32, token *string) {
+	userinput.CountVar(cmd.Flags(), size, "limit", defaultSize,
+		fmt.Sprint("omit the flag for the default of ", defaultSize), "maximum number of "+items+" to list")
+	cmd.Flags().StringVar(token, "after", "", "page token printed by the previous call")
+}
+
+// EndWithParent adds the hidden flag with which a command's context ends when its standard input is
+// closed, so that a child process does not outlive a parent that was killed. RunE must be set.
+func EndWithParent(cmd *cobra.Command) {
+	hasParent := cmd.Flags().Bool(child.ParentFlag, false, "exit when stdin is closed")
+	_ = cmd.Flags().MarkHidden(child.ParentFlag)
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *hasParent {
+			ctx, cancel := child.WithParent(cmd.Context())
+			defer cancel()
+			cmd.SetContext(ctx)
+		}
+		return run(cmd, args)
 	}
 }

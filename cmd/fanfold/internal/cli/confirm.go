@@ -7,22 +7,11 @@ import (
 	"io"
 	"strings"
 
-	"golang.org/x/term"
-
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 )
 
 // maxAnswerBytes exceeds the length of any name.
 const maxAnswerBytes = 1024
-
-// Interactive reports whether someone can see a prompt and answer it: standard input and standard
-// error are both terminals.
-func (a *App) Interactive() bool { return isTerminal(a.In) && isTerminal(a.terminal) }
-
-func isTerminal(stream any) bool {
-	f, ok := stream.(interface{ Fd() uintptr })
-	return ok && term.IsTerminal(int(f.Fd()))
-}
 
 // Confirm prints a prompt, and returns an error unless the user then types name. outcome ends that
 // error, as in "nothing was deleted". The command must have the flag --yes.

@@ -86,9 +86,7 @@ func (a *App) resolve() error {
 		if err != nil {
 			return exit.With(exit.Usage, "", err)
 		}
-		if name == "" {
-			name = file.Current
-		}
+		name = cmp.Or(name, file.Current)
 		if name != "" {
 			saved, err := file.Get(name)
 			if err != nil {

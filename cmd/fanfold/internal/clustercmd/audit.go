@@ -6,7 +6,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
@@ -26,17 +25,13 @@ func auditCmd(a *cli.App) *cobra.Command {
 		),
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
 			if request.SinceMs, err = cli.ParsePast("--since", since); err != nil {
 				return err
 			}
 			if request.UntilMs, err = cli.ParsePast("--until", until); err != nil {
 				return err
 			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListAudit, &request)
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ListAudit, &request)
 			if err != nil {
 				return err
 			}
@@ -61,8 +56,6 @@ func auditCmd(a *cli.App) *cobra.Command {
 	userinput.NonEmptyVar(flags, &since, "since", "",
 		"only events since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
 	userinput.NonEmptyVar(flags, &until, "until", "", "only events before this time (same formats as --since)")
-	userinput.CountVar(flags, &request.PageSize, "limit", 100, "omit the flag for the default of 100",
-		"maximum number of events to list")
-	flags.StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
+	cli.PageFlags(cmd, "events", 100, &request.PageSize, &request.PageToken)
 	return cmd
 }

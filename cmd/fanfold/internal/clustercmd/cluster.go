@@ -32,17 +32,13 @@ func clusterStatusCmd(a *cli.App) *cobra.Command {
 		Short:   "Show the nodes, leader and log position; -o wide adds the counters",
 		Example: cli.Examples("fanfold cluster status --watch"),
 		Args:    cli.Args(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
+		RunE: a.WithClient(func(cmd *cobra.Command, client *apiclient.Client, _ []string) error {
 			status, err := client.Status(cmd.Context())
 			if err != nil {
 				return err
 			}
 			return a.Printer().Message(status, func(rows *output.Rows) { StatusTable(rows, status) })
-		},
+		}),
 	}
 }
 
@@ -145,11 +141,7 @@ func clusterBudgetCmd(a *cli.App) *cobra.Command {
 the size of the inputs and results of all jobs, including finished ones. Submissions over the
 quota are rejected with OVER_BUDGET. A limit that you omit is unchanged; jobs=none or bytes=none
 removes one.`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
+		RunE: a.WithClient(func(cmd *cobra.Command, client *apiclient.Client, args []string) error {
 			if len(args) == 1 {
 				if _, err := cli.MergeBudget(nil, args[0]); err != nil { // a mistake needs no node
 					return err
@@ -174,6 +166,6 @@ removes one.`,
 				rows.Add("unfinished jobs", answer.GetUsed().GetJobs())
 				rows.Add("bytes of all jobs", output.Bytes(int64(answer.GetUsed().GetBytes())))
 			})
-		},
+		}),
 	}
 }

@@ -27,11 +27,7 @@ func clusterHashCmd(a *cli.App) *cobra.Command {
 		Args:    cli.Args(cobra.NoArgs),
 		Long: "Writes a marker to the log, and compares the state hash that each node computes at that index.\n" +
 			"Exits with 74 if the hashes differ.",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
+		RunE: a.WithClient(func(cmd *cobra.Command, client *apiclient.Client, _ []string) error {
 			ctx := cmd.Context()
 			marker, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.HashState, &apiv1.HashStateRequest{})
 			if err != nil {
@@ -59,7 +55,7 @@ func clusterHashCmd(a *cli.App) *cobra.Command {
 				return err
 			}
 			return compareHashes(marker.GetIndex(), hashes, missing)
-		},
+		}),
 	}
 }
 

@@ -27,11 +27,7 @@ func clusterAddCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return exit.With(exit.Usage, "", err)
 			}
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.AddNode,
+			_, err = a.Call(cmd.Context(), apiv1connect.FanfoldClient.AddNode,
 				&apiv1.AddNodeRequest{Id: peer.ID, RaftAddress: peer.RaftAddress, ApiAddress: peer.APIAddress})
 			return a.Done(err, "node %s added", peer.ID)
 		},
@@ -44,19 +40,15 @@ func clusterRemoveCmd(a *cli.App) *cobra.Command {
 		Short:   "Permanently remove a node from the cluster",
 		Example: cli.Examples("fanfold cluster remove n3"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RemoveNode,
+		RunE: a.WithClient(func(cmd *cobra.Command, client *apiclient.Client, args []string) error {
+			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RemoveNode,
 				&apiv1.RemoveNodeRequest{Id: args[0]})
 			if err := a.Done(err, "node %s removed", args[0]); err != nil {
 				return err
 			}
 			reportMembers(cmd.Context(), a, client, args[0])
 			return nil
-		},
+		}),
 	}
 }
 
@@ -67,15 +59,11 @@ func clusterTransferCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold cluster transfer n2"),
 		Args:    cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
 			request := &apiv1.TransferLeadershipRequest{}
 			if len(args) == 1 {
 				request.To = args[0]
 			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.TransferLeadership, request)
+			_, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.TransferLeadership, request)
 			return a.Done(err, "leadership transferred")
 		},
 	}

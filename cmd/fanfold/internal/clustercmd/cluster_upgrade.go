@@ -28,11 +28,7 @@ func clusterUpgradeFinishCmd(a *cli.App) *cobra.Command {
 		Short:   "Enable new features once all nodes are upgraded (irreversible)",
 		Example: cli.Examples("fanfold cluster upgrade finish"),
 		Args:    cli.Args(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
+		RunE: a.WithClient(func(cmd *cobra.Command, client *apiclient.Client, _ []string) error {
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.FinishUpgrade,
 				&apiv1.FinishUpgradeRequest{})
 			if err == nil {
@@ -43,7 +39,7 @@ func clusterUpgradeFinishCmd(a *cli.App) *cobra.Command {
 					"restart the nodes with it, then finish the upgrade", fsm.Version)
 			}
 			return a.Done(err, "the cluster is at version %d", answer.GetVersion())
-		},
+		}),
 	}
 }
 

@@ -77,12 +77,9 @@ func contextUseCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold context use prod"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
-			file, err := wire.ReadContexts()
+			file, err := contextsWith(args[0])
 			if err != nil {
 				return err
-			}
-			if _, err := file.Get(args[0]); err != nil {
-				return exit.With(exit.NotFound, "", err)
 			}
 			file.Current = args[0]
 			return a.Done(writeContexts(file), "commands go to %s", currentTarget(file))
@@ -97,12 +94,9 @@ func contextDeleteCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold context delete staging"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
-			file, err := wire.ReadContexts()
+			file, err := contextsWith(args[0])
 			if err != nil {
 				return err
-			}
-			if _, err := file.Get(args[0]); err != nil {
-				return exit.With(exit.NotFound, "", err)
 			}
 			delete(file.Contexts, args[0])
 			if file.Current == args[0] {
@@ -111,6 +105,16 @@ func contextDeleteCmd(a *cli.App) *cobra.Command {
 			return a.Done(writeContexts(file), "context %s deleted; commands go to %s", args[0], currentTarget(file))
 		},
 	}
+}
+
+// contextsWith reads the contexts file, which must have the named context.
+func contextsWith(name string) (wire.ContextFile, error) {
+	file, err := wire.ReadContexts()
+	if err != nil {
+		return file, err
+	}
+	_, err = file.Get(name)
+	return file, exit.With(exit.NotFound, "", err)
 }
 
 // writeContexts replaces the contexts file atomically.

@@ -40,11 +40,7 @@ func debugBundleCmd(a *cli.App) *cobra.Command {
 		Long: "Writes a .tar.gz archive with each node's status and metrics, the queues, limits and workers, and\n" +
 			"the output of `fanfold doctor`. It contains queue and task names, but no inputs, results, headers,\n" +
 			"task logs, keys or certificates. --log adds the tail of a node's log file.",
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
+		RunE: a.WithClient(func(cmd *cobra.Command, client *apiclient.Client, args []string) (err error) {
 			name := "fanfold-debug-" + time.Now().UTC().Format("20060102T150405Z") + ".tar.gz"
 			if len(args) > 0 {
 				name = args[0]
@@ -62,7 +58,7 @@ func debugBundleCmd(a *cli.App) *cobra.Command {
 			}
 			err = errors.Join(b.close(), f.Close())
 			return a.Done(err, "wrote %s: review its contents before you share it", name)
-		},
+		}),
 	}
 	cmd.Flags().StringSliceVar(&logs, "log", nil, "node log files to include")
 	cmd.Flags().StringVar(&data, "data", "", "data directory of a node on this machine, to measure its disk")

@@ -31,11 +31,7 @@ func namespaceListCmd(a *cli.App) *cobra.Command {
 		Annotations: cli.DashboardControl("page namespaces"),
 		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListNamespaces,
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ListNamespaces,
 				&apiv1.ListNamespacesRequest{})
 			if err != nil {
 				return err
@@ -161,11 +157,7 @@ which clients do automatically. Tasks over --slots wait.`,
 			if quota.Jobs == nil && quota.Bytes == nil && quota.Slots == nil && quota.Rate == nil {
 				return exit.Usagef("at least one of --jobs, --bytes, --rate and --slots is required; a namespace without quotas needs no setup")
 			}
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetNamespace,
+			_, err = a.Call(cmd.Context(), apiv1connect.FanfoldClient.SetNamespace,
 				&apiv1.SetNamespaceRequest{Name: args[0], Quota: quota})
 			return a.Done(err, "namespace %s updated", args[0])
 		},
@@ -212,11 +204,7 @@ func namespaceDeleteCmd(a *cli.App) *cobra.Command {
 					return err
 				}
 			}
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteNamespace,
+			_, err = a.Call(cmd.Context(), apiv1connect.FanfoldClient.DeleteNamespace,
 				&apiv1.DeleteNamespaceRequest{Name: args[0]})
 			return a.Done(err, "deleting namespace %s: `fanfold namespace list` shows the progress", args[0])
 		},

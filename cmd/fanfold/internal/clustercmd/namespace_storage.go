@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
@@ -24,11 +23,7 @@ func namespaceStorageCmd(a *cli.App) *cobra.Command {
 		Annotations: cli.NoDashboardControl("it reads most of the state, and pages refresh themselves"),
 		Args:        cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetNamespace,
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.GetNamespace,
 				&apiv1.GetNamespaceRequest{Name: args[0], Storage: true})
 			if err != nil {
 				return err
@@ -54,13 +49,9 @@ func namespacePurgeRepliesCmd(a *cli.App) *cobra.Command {
 		Annotations: cli.NoDashboardControl("it is a long series of calls"),
 		Args:        cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
 			var replies, size uint64
 			for q := (&apiv1.PurgeRepliesRequest{Namespace: args[0], MinAgeMs: age.Milliseconds()}); ; {
-				page, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PurgeReplies, q)
+				page, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.PurgeReplies, q)
 				replies, size, q.PageToken = replies+page.GetReplies(), size+page.GetBytes(), page.GetNextPageToken()
 				if len(q.PageToken) == 0 {
 					return a.Done(err, "replies purged: %d (%s)", replies, output.Bytes(int64(size)))

@@ -51,10 +51,6 @@ serve only them, its jobs go only to them, and it cannot change other queues.`,
 			if err := cli.Required(cmd, "role"); err != nil {
 				return err
 			}
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
 			secret, sum := wire.NewSecret()
 			request := &apiv1.CreateTokenRequest{
 				Name: args[0], Role: role, Sha256: sum, Namespaces: namespaces, Queues: queues,
@@ -62,10 +58,10 @@ serve only them, its jobs go only to them, and it cannot change other queues.`,
 			if validity > 0 {
 				request.ExpiresMs = time.Now().Add(validity).UnixMilli()
 			}
-			if _, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CreateToken, request); err != nil {
+			if _, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.CreateToken, request); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintln(a.Out, secret)
+			_, err := fmt.Fprintln(a.Out, secret)
 			return err
 		},
 	}
@@ -86,11 +82,7 @@ func tokenListCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold token list"),
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListTokens,
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ListTokens,
 				&apiv1.ListTokensRequest{})
 			if err != nil {
 				return err

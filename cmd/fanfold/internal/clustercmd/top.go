@@ -39,11 +39,7 @@ func topCmd(a *cli.App) *cobra.Command {
 		Short:   "Show problems, throughput, the longest queues and the busiest workers",
 		Example: cli.Examples("fanfold top --watch"),
 		Args:    cli.Args(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
+		RunE: a.WithClient(func(cmd *cobra.Command, client *apiclient.Client, _ []string) error {
 			if !meter.Began() { // a rate needs two samples
 				s, err := client.Status(cmd.Context())
 				if err != nil {
@@ -60,7 +56,7 @@ func topCmd(a *cli.App) *cobra.Command {
 			}
 			view.Rates = meter.Next(counters)
 			return a.Printer().Value(view, func(rows *output.Rows) { topTable(rows, view) })
-		},
+		}),
 	}
 	cli.NamespaceFlag(cmd, &namespace)
 	return cmd

@@ -73,11 +73,7 @@ func batchCreateCmd(a *cli.App) *cobra.Command {
 				request.ExpiresMs = time.Now().Add(expires).UnixMilli()
 			}
 			request.RetainMs = userinput.Millis(retain)
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CreateBatch, &request)
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.CreateBatch, &request)
 			if err != nil {
 				return err
 			}
@@ -207,12 +203,8 @@ func batchListCmd(a *cli.App) *cobra.Command {
 		Annotations: cli.DashboardControl("page batches"),
 		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
 			request.State = strings.ToUpper(request.State)
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListBatches, &request)
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ListBatches, &request)
 			if err != nil {
 				return err
 			}
@@ -230,9 +222,7 @@ func batchListCmd(a *cli.App) *cobra.Command {
 	cli.NamespaceFlag(cmd, &request.Namespace)
 	cmd.Flags().StringVar(&request.State, "state", "",
 		"only batches in this state: OPEN, CLOSED, COMPLETE, SUCCESS, CANCELED or EXPIRED")
-	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50",
-		"maximum number of batches to list")
-	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
+	cli.PageFlags(cmd, "batches", 50, &request.PageSize, &request.PageToken)
 	cmd.Flags().BoolVar(&request.Stale, "stale", false,
 		"read from the contacted node, without a leader; results may be stale")
 	return cmd
@@ -261,8 +251,6 @@ func batchJobsCmd(a *cli.App) *cobra.Command {
 	cmd.Example = cli.Examples("fanfold batch jobs 01M84AC5AW7AVHF4PS1D9WG8T9 --state FAILURE")
 	cmd.Annotations = cli.DashboardControl("page batch")
 	cmd.Flags().StringVar(&state, "state", "", "only jobs in this state: RUNNING, SUCCESS, FAILURE or CANCELED")
-	userinput.CountVar(cmd.Flags(), &limit, "limit", 100, "omit the flag for the default of 100",
-		"maximum number of jobs to list")
-	cmd.Flags().StringVar(&after, "after", "", "page token printed by the previous call")
+	cli.PageFlags(cmd, "jobs", 100, &limit, &after)
 	return cmd
 }

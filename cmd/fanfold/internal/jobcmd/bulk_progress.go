@@ -91,11 +91,7 @@ func bulkListCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold bulk list"),
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListBulks, &request)
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ListBulks, &request)
 			if err != nil {
 				return err
 			}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
@@ -64,15 +63,11 @@ func deadListCmd(a *cli.App) *cobra.Command {
 		Annotations: cli.DashboardControl("page deadjobs"),
 		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
 			request.Namespace = f.namespace
 			if request.Filter, err = f.filter(); err != nil {
 				return err
 			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDead, &request)
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ListDead, &request)
 			if err != nil {
 				return err
 			}
@@ -87,9 +82,7 @@ func deadListCmd(a *cli.App) *cobra.Command {
 		},
 	}
 	f.add(cmd)
-	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100",
-		"maximum number of jobs to list")
-	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
+	cli.PageFlags(cmd, "jobs", 100, &request.PageSize, &request.PageToken)
 	return cmd
 }
 
@@ -106,10 +99,6 @@ func deadGroupsCmd(a *cli.App) *cobra.Command {
 		Annotations: cli.DashboardControl("page errors"),
 		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
 			filter, err := f.filter()
 			if err != nil {
 				return err
@@ -118,7 +107,7 @@ func deadGroupsCmd(a *cli.App) *cobra.Command {
 			request := &apiv1.ListDeadGroupsRequest{
 				Namespace: f.namespace, Filter: filter, IgnoreAddresses: a.Printer().Format.IsTable(),
 			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDeadGroups, request)
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ListDeadGroups, request)
 			if err != nil {
 				return err
 			}

@@ -15,7 +15,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -38,11 +37,7 @@ func jobListCmd(a *cli.App) *cobra.Command {
 		),
 		Annotations: cli.DashboardControl("page jobs"),
 		Args:        cli.Args(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
+		RunE: a.WithClient(func(cmd *cobra.Command, client *apiclient.Client, _ []string) error {
 			if stale || request.GetText() != "" { // a search is expensive, and any node can run it
 				request.Consistency = apiv1.Consistency_CONSISTENCY_STALE
 			}
@@ -62,13 +57,11 @@ func jobListCmd(a *cli.App) *cobra.Command {
 			}
 			a.NoteNextPage(answer.GetNextPageToken())
 			return a.Printer().Message(answer, func(rows *output.Rows) { jobListTable(rows, answer.GetJobs()) })
-		},
+		}),
 	}
 	cli.NamespaceFlag(cmd, &request.Namespace)
 	filter.add(cmd.Flags())
-	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50",
-		"maximum number of jobs to list")
-	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
+	cli.PageFlags(cmd, "jobs", 50, &request.PageSize, &request.PageToken)
 	cmd.Flags().BoolVar(&stale, "stale", false, "read from the contacted node, without a leader; results may be stale")
 	return cmd
 }

@@ -35,8 +35,7 @@ func jobLogsCmd(a *cli.App) *cobra.Command {
 				if err := l.UnmarshalText([]byte(level)); err != nil {
 					return exit.Usagef("invalid --level %q: use debug, info, warn or error", level)
 				}
-				n := int32(l)
-				request.MinLevel = &n
+				request.MinLevel = new(int32(l))
 			}
 			if follow {
 				request.WaitMs = logWaitMS

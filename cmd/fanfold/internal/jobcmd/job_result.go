@@ -2,6 +2,7 @@ package jobcmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -223,10 +224,7 @@ func jobError(job *apiv1.JobStatus) error {
 			"see "+jobCommand(job, "show")+"; fix the cause, then run "+jobCommand(job, "retry"),
 			fmt.Errorf("job %s failed: %s", job.GetId(), taskError(job.GetError())))
 	case "CANCELED":
-		reason := job.GetCancelReason()
-		if reason == "" {
-			reason = "no reason given"
-		}
+		reason := cmp.Or(job.GetCancelReason(), "no reason given")
 		return exit.With(exit.JobCanceled, "", errors.New("job "+job.GetId()+" was canceled: "+reason))
 	}
 	return nil

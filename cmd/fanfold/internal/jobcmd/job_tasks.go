@@ -42,9 +42,7 @@ func jobTasksCmd(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&request.Step, "step", "", "only tasks of this step")
 	cmd.Flags().StringVar(&request.State, "state", "",
 		"only tasks in this state: PENDING, STARTED, RETRY, SUCCESS, DEAD or CANCELED")
-	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100",
-		"maximum number of tasks to list")
-	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
+	cli.PageFlags(cmd, "tasks", 100, &request.PageSize, &request.PageToken)
 	return cmd
 }
 
@@ -108,9 +106,7 @@ func jobAttemptsCmd(a *cli.App) *cobra.Command {
 	shard.Register(cmd, "only attempts of this task of --step")
 	cmd.Flags().BoolVar(&request.EarlierRuns, "earlier-runs", false, "also list the attempts of the last 50 runs that have continued as new")
 	cmd.Flags().BoolVar(&stacks, "stacks", false, "also print the stack traces of panics")
-	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100",
-		"maximum number of attempts to list")
-	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
+	cli.PageFlags(cmd, "attempts", 100, &request.PageSize, &request.PageToken)
 	return cmd
 }
 

@@ -34,13 +34,9 @@ func workflowVersionsCmd(a *cli.App) *cobra.Command {
 		),
 		Args: cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
 			request.Workflow = strings.Join(args, "")
 			for {
-				answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListVersions, &request)
+				answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ListVersions, &request)
 				if err != nil {
 					return err
 				}
@@ -109,14 +105,10 @@ func workflowRollCmd(a *cli.App) *cobra.Command {
 			if !cmd.Flags().Changed("from") || !cmd.Flags().Changed("to") {
 				return exit.Usagef("--from and --to are required; '' means unpinned, so that any worker may run the job")
 			}
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
 			request.Workflow = strings.Join(args, "")
 			var jobs uint64
 			for {
-				answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RollJobs, &request)
+				answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.RollJobs, &request)
 				jobs += answer.GetJobs()
 				request.PageToken = answer.GetNextPageToken()
 				if err != nil || request.PageToken == "" {

@@ -21,11 +21,7 @@ func workflowListCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold workflow list"),
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWorkflows, &request)
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ListWorkflows, &request)
 			if err != nil {
 				return err
 			}
@@ -56,12 +52,8 @@ func workflowShowCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold workflow show order"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
 			request.Name = args[0]
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetWorkflow, &request)
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.GetWorkflow, &request)
 			if err != nil {
 				return err
 			}

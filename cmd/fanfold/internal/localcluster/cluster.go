@@ -141,11 +141,7 @@ func (c *Cluster) StartAll(ctx context.Context) error {
 // StatusAt asks the node at an API address for its own view of the cluster, once. It is safe for
 // concurrent use.
 func (c *Cluster) StatusAt(ctx context.Context, address string) (*apiv1.ClusterStatusResponse, error) {
-	answer, err := c.remote.At(address).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
-	if err != nil {
-		return nil, err
-	}
-	return answer, nil
+	return c.remote.At(address).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
 }
 
 // Leader returns the node that says it leads, or nil.

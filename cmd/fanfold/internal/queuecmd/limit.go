@@ -37,11 +37,7 @@ func limitListCmd(a *cli.App) *cobra.Command {
 		Example:     cli.Examples("fanfold limit list"),
 		Annotations: cli.DashboardControl("page limits"),
 		Args:        cli.Args(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
+		RunE: a.WithClient(func(cmd *cobra.Command, client *apiclient.Client, _ []string) error {
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListLimits,
 				&apiv1.ListLimitsRequest{Namespace: namespace})
 			if err != nil {
@@ -62,7 +58,7 @@ func limitListCmd(a *cli.App) *cobra.Command {
 						LimitState(s, time.Now()))
 				}
 			})
-		},
+		}),
 	}
 	cli.NamespaceFlag(cmd, &namespace)
 	return cmd
@@ -239,11 +235,7 @@ func limitDeleteCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteLimit,
+			_, err = a.Call(cmd.Context(), apiv1connect.FanfoldClient.DeleteLimit,
 				&apiv1.DeleteLimitRequest{Limit: limit})
 			return a.Done(err, "limit on %s %s deleted (%s)", args[0], args[1], strings.ToLower(f.kind))
 		},

@@ -36,11 +36,7 @@ func queueListCmd(a *cli.App) *cobra.Command {
 		Annotations: cli.DashboardControl("page queues"),
 		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListQueues,
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ListQueues,
 				&apiv1.ListQueuesRequest{Namespace: namespace})
 			if err != nil {
 				return err

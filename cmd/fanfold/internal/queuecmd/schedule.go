@@ -11,7 +11,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag/wording"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -42,11 +41,7 @@ func scheduleListCmd(a *cli.App) *cobra.Command {
 		Annotations: cli.DashboardControl("page schedules"),
 		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListSchedules, &request)
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ListSchedules, &request)
 			if err != nil {
 				return err
 			}
@@ -66,9 +61,7 @@ func scheduleListCmd(a *cli.App) *cobra.Command {
 		},
 	}
 	cli.NamespaceFlag(cmd, &request.Namespace)
-	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100",
-		"maximum number of schedules to list")
-	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
+	cli.PageFlags(cmd, "schedules", 100, &request.PageSize, &request.PageToken)
 	return cmd
 }
 

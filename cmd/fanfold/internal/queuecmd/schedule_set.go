@@ -42,11 +42,7 @@ stays paused.`,
 			"fanfold schedule set cleanup --every 10m --task db.cleanup",
 		),
 		Args: cronArgs(cobra.RangeArgs(1, 2)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
+		RunE: a.WithClient(func(cmd *cobra.Command, client *apiclient.Client, args []string) error {
 			stored, err := storedSchedule(cmd.Context(), client, namespace, args[0])
 			if err != nil {
 				return err
@@ -114,7 +110,7 @@ stays paused.`,
 			fmt.Fprintf(a.Err, "schedule %s is %s\n", args[0], done)
 			noteNextRuns(cmd.Context(), a, client, m, times.cron)
 			return nil
-		},
+		}),
 	}
 	times.add(cmd)
 	times.addPolicies(cmd)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
@@ -48,11 +47,7 @@ func webhookChange(a *cli.App, verb, short, done string, of hookName, example st
 		Example: cli.Examples(example),
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ChangeWebhook,
+			_, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ChangeWebhook,
 				&apiv1.ChangeWebhookRequest{Name: of(namespace, args[0]), Change: verb})
 			return a.Done(err, "%s %s", args[0], done)
 		},
@@ -72,11 +67,7 @@ func webhookList(
 		Short: "List " + what + " and their counters",
 		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWebhooks,
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ListWebhooks,
 				&apiv1.ListWebhooksRequest{Namespace: namespace})
 			if err != nil {
 				return err

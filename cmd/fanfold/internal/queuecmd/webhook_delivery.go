@@ -30,12 +30,8 @@ func webhookDeliveryListCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold webhook delivery list alerts --state FAILED"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
 			request.Endpoint, request.State = args[0], strings.ToUpper(request.State)
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDeliveries, &request)
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ListDeliveries, &request)
 			if err != nil {
 				return err
 			}
@@ -52,9 +48,7 @@ func webhookDeliveryListCmd(a *cli.App) *cobra.Command {
 	}
 	cli.NamespaceFlag(cmd, &request.Namespace)
 	cmd.Flags().StringVar(&request.State, "state", "", "only deliveries in this state: PENDING, DELIVERED or FAILED")
-	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50",
-		"maximum number of deliveries to list")
-	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
+	cli.PageFlags(cmd, "deliveries", 50, &request.PageSize, &request.PageToken)
 	return cmd
 }
 
@@ -74,11 +68,7 @@ func webhookDeliveryShowCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples(`fanfold webhook delivery show "$DELIVERY_ID"`),
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDeliveries,
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ListDeliveries,
 				&apiv1.ListDeliveriesRequest{Namespace: namespace, Id: args[0]})
 			if err != nil {
 				return err
@@ -121,11 +111,7 @@ func webhookDeliveryReplayCmd(a *cli.App) *cobra.Command {
 			if since > 0 {
 				request.SinceMs = time.Now().Add(-since).UnixMilli()
 			}
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ReplayDelivery, request)
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ReplayDelivery, request)
 			return a.Done(err, "%d deliveries queued for replay", answer.GetReplayed())
 		},
 	}

@@ -169,11 +169,7 @@ func webhookEndpointTestCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold webhook endpoint test alerts"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ChangeWebhook,
+			answer, err := a.Call(cmd.Context(), apiv1connect.FanfoldClient.ChangeWebhook,
 				&apiv1.ChangeWebhookRequest{Name: endpointName(namespace, args[0]), Change: "test"})
 			if err != nil {
 				return err

@@ -110,10 +110,7 @@ func resolveSettings(flags *pflag.FlagSet, names []string) ([]Setting, error) {
 	}
 	var all []Setting
 	for _, name := range names {
-		source := from[name]
-		if source == "" {
-			source = fromDefault
-		}
+		source := cmp.Or(from[name], fromDefault)
 		all = append(all, Setting{name, strings.Trim(flags.Lookup(name).Value.String(), "[]"), source})
 	}
 	return all, nil

@@ -19,7 +19,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/docs/examples/invertedindex"
 	"github.com/fanfold/fanfold/docs/examples/wordcount"
-	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -74,7 +73,6 @@ func devWorkerCmd(a *cli.App) *cobra.Command {
 	var name, level string
 	var slots int
 	var ttl, pause time.Duration
-	var withParent bool
 	cmd := &cobra.Command{
 		Use:     "worker",
 		Short:   "Run a worker for the demo's tasks",
@@ -82,11 +80,6 @@ func devWorkerCmd(a *cli.App) *cobra.Command {
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx := cmd.Context()
-			if withParent {
-				var cancel context.CancelFunc
-				ctx, cancel = child.WithParent(ctx)
-				defer cancel()
-			}
 			logger, err := cli.NewLogger(a.Err, level)
 			if err != nil {
 				return err
@@ -120,8 +113,7 @@ func devWorkerCmd(a *cli.App) *cobra.Command {
 		"how long the worker's leases last without a heartbeat")
 	userinput.DurationVar(flags, &pause, "pause", 0, "delay after each split of a map")
 	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
-	flags.BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")
-	_ = flags.MarkHidden(child.ParentFlag)
+	cli.EndWithParent(cmd)
 	return cmd
 }
 

@@ -1,6 +1,7 @@
 package runcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -59,9 +60,7 @@ func serverCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if config.StateCheckInterval == 0 {
-				config.StateCheckInterval = -1
-			}
+			config.StateCheckInterval = cmp.Or(config.StateCheckInterval, -1)
 			for _, address := range apiclient.Addresses(join) {
 				config.Join = append(config.Join,
 					strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(address, "http://"), "https://"), "/"))

@@ -43,11 +43,7 @@ func workerListCmd(a *cli.App) *cobra.Command {
 		Example:     cli.Examples("fanfold worker list", "fanfold worker list --lost"),
 		Annotations: cli.DashboardControl("page workers"),
 		Args:        cli.Args(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
+		RunE: a.WithClient(func(cmd *cobra.Command, client *apiclient.Client, _ []string) error {
 			if lost {
 				return listLostWorkers(cmd.Context(), a, client, namespace)
 			}
@@ -64,7 +60,7 @@ func workerListCmd(a *cli.App) *cobra.Command {
 						cli.WorkerState(worker), output.Dash(worker.GetVersion()), workerTasks(worker))
 				}
 			})
-		},
+		}),
 	}
 	cli.NamespaceFlag(cmd, &namespace)
 	cmd.Flags().BoolVar(&lost, "lost", false, "list the workers that were lost in the last 24 hours, and the tasks that they held")
