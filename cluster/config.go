@@ -260,12 +260,8 @@ func (c Config) withDefaults() (Config, error) {
 	if c.zones == nil {
 		c.zones = tzdata.Newest
 	}
-	if c.maxVersion == 0 {
-		c.maxVersion = fsm.Version
-	}
-	if c.minVersion == 0 {
-		c.minVersion = engine.MinVersion
-	}
+	c.maxVersion = cmp.Or(c.maxVersion, fsm.Version)
+	c.minVersion = cmp.Or(c.minVersion, engine.MinVersion)
 	if c.Now == nil {
 		c.Now = time.Now
 	}

@@ -280,11 +280,7 @@ func (n *Node) fetchMemberStatus(ctx context.Context, s raft.Server) (peerStatus
 func (n *Node) statusOf(ctx context.Context, apiAddress string) (*apiv1.ClusterStatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	response, err := n.client(apiAddress).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{Brief: true})
-	if err != nil {
-		return nil, err
-	}
-	return response, nil
+	return n.client(apiAddress).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{Brief: true})
 }
 
 // quickStatusTimeout limits a status call that a request is waiting for.

@@ -23,10 +23,7 @@ func (n *Node) indexRareKeys(ctx context.Context) error {
 		if n.cfg.Reliable != nil { // a test may sleep for years of virtual time
 			return nil
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(max(rareKeysInterval, rareKeysRestFactor*time.Since(began))):
-		}
+		sleep(ctx.Done(), max(rareKeysInterval, rareKeysRestFactor*time.Since(began)))
 	}
 	return nil
 }

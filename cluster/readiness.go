@@ -89,7 +89,7 @@ func (n *Node) Unready() string {
 	if _, leads := n.Leading(); !leads && !n.caughtUp.Load() {
 		return "the node has not caught up with the leader since it started"
 	}
-	if n.unchecked.Load() && len(n.otherMembers()) > 0 {
+	if n.unchecked.Load() && n.checksState() {
 		return "the node has not compared its state with the others' since it started"
 	}
 	if lag := n.unreadyLag(); lag > 0 {

@@ -91,11 +91,14 @@ func (n *Node) queueHash(h ownHash) {
 	}
 }
 
+// checksState reports whether state checks are enabled, and there is a node to compare with.
+func (n *Node) checksState() bool { return n.cfg.StateCheckInterval > 0 && len(n.otherMembers()) > 0 }
+
 // requestStateChecks proposes a check after each interval while this node leads, until ctx is done.
 func (n *Node) requestStateChecks(ctx context.Context) error {
 	for n.cfg.StateCheckInterval > 0 && sleep(ctx.Done(), n.cfg.StateCheckInterval) {
 		e, leads := n.Leading()
-		if !leads || len(n.otherMembers()) == 0 || e.CheckUpgraded() != nil {
+		if !leads || !n.checksState() || e.CheckUpgraded() != nil {
 			continue
 		}
 		wait, cancel := context.WithTimeout(ctx, peerHashWait)
@@ -129,7 +132,7 @@ func (n *Node) HashNextRange(ctx context.Context, e *engine.Engine) (index uint6
 // would go on to stop a healthy one. It returns when there is a verdict, or none is possible.
 func (n *Node) checkAfterRestart(ctx context.Context) {
 	// An older leader would hash the whole state.
-	if n.cfg.StateCheckInterval <= 0 || len(n.otherMembers()) == 0 || n.Machine().Version() < fsm.VersionRestartCheck {
+	if !n.checksState() || n.Machine().Version() < fsm.VersionRestartCheck {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, restartCheckWait)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -85,9 +86,7 @@ func NewClock(cfg ClockConfig) *Clock {
 	if cfg.Others == nil {
 		cfg.Others = func() ([]Reading, int) { return nil, 0 }
 	}
-	if cfg.StepAfter == 0 {
-		cfg.StepAfter = stepAfter
-	}
+	cfg.StepAfter = cmp.Or(cfg.StepAfter, stepAfter)
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -223,8 +223,7 @@ func (s *server) markForwarded(ctx context.Context, h http.Header) error {
 // failed dial means that the leader never saw the call; after a broken connection, the outcome is
 // unknown.
 func (s *server) forwardFailed(ctx context.Context, leader string, err error) error {
-	var wire *connect.Error
-	if errors.As(err, &wire) && connect.IsWireError(wire) {
+	if wire, ok := errors.AsType[*connect.Error](err); ok && connect.IsWireError(wire) {
 		out := connect.NewError(wire.Code(), errors.New(wire.Message()))
 		for _, d := range wire.Details() {
 			out.AddDetail(d)
@@ -238,8 +237,7 @@ func (s *server) forwardFailed(ctx context.Context, leader string, err error) er
 		return wireError(&apiv1.ErrorInfo{Code: string(fsm.CodeConflict),
 			Message: "the leader at " + leader + " runs an older version that does not support this call: upgrade it first"})
 	}
-	var op *net.OpError
-	if errors.As(err, &op) && op.Op == "dial" {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		return wireError(&apiv1.ErrorInfo{Code: convert.CodeNoLeader, RetryAfterMs: noLeaderRetryMS,
 			Message: "the leader at " + leader + " is unreachable; try again"})
 	}

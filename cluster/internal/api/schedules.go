@@ -250,10 +250,7 @@ func previewSpan(q *apiv1.PreviewScheduleRequest) (afterMS int64, n int, err err
 	if from == 0 {
 		from = time.Now().UnixMilli()
 	}
-	n = int(q.GetCount())
-	if n == 0 {
-		n = previewDefault
-	}
+	n = cmp.Or(int(q.GetCount()), previewDefault)
 	if n > previewMax {
 		return 0, 0, convert.Invalid("a preview takes a count of up to %d runs and a start time in Unix milliseconds", previewMax)
 	}
@@ -388,9 +385,7 @@ func (s *server) timesOf(p *apiv1.Schedule) (*fsmpb.SetSchedule, error) {
 		MissedMax: p.GetMissedMax(), StartMs: p.GetStartMs(), EndMs: p.GetEndMs(), JitterMs: p.GetJitterMs(), LateMs: p.GetLateMs(),
 		Paused: p.GetPaused(),
 	}
-	if set.Name == "" {
-		set.Name = "preview"
-	}
+	set.Name = cmp.Or(set.Name, "preview")
 	set.Cron = fsm.WholeCron(set.Cron, ns+"/"+set.Name) // the same seed as in the state machine
 	if set.Zone == "UTC" {
 		set.Zone = ""

@@ -143,9 +143,7 @@ func New(h Host, cfg Config) http.Handler {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	if cfg.ProxyGrace == 0 {
-		cfg.ProxyGrace = DefaultProxyGrace
-	}
+	cfg.ProxyGrace = cmp.Or(cfg.ProxyGrace, DefaultProxyGrace)
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}

@@ -1,6 +1,7 @@
 package operatortest
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -128,9 +129,7 @@ func (r *run) advanceLog() action {
 		if err != nil {
 			return err
 		}
-		if target == 0 {
-			target = status.CommitIndex + entries
-		}
+		target = cmp.Or(target, status.CommitIndex+entries)
 		if status.CommitIndex < target || (r.plan.ShortLog && status.FirstLogIndex < target) {
 			return errors.New("the log has not advanced enough")
 		}

@@ -16,8 +16,7 @@ func ClassifyOpenError(err error) error {
 	if errors.Is(err, fsm.ErrFormat) {
 		return exit.Mark(err, &exit.Error{Code: exit.Version, Reason: err.Error()})
 	}
-	var disk syscall.Errno
-	if errors.As(err, &disk) && disk != syscall.ENOENT {
+	if disk, ok := errors.AsType[syscall.Errno](err); ok && disk != syscall.ENOENT {
 		return err
 	}
 	return fmt.Errorf("%w: %w", atomicfile.ErrCorrupt, err)

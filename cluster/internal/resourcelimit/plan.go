@@ -5,7 +5,10 @@
 // therefore keeps back what its stores and Raft need, and rejects the callers that do not fit.
 package resourcelimit
 
-import "math"
+import (
+	"cmp"
+	"math"
+)
 
 // Plan is the division of a node's resources.
 type Plan struct {
@@ -56,10 +59,7 @@ const (
 
 // NewPlan divides a limit on open files and a memory limit in bytes. 0 means no limit.
 func NewPlan(openFiles uint64, memory int64) Plan {
-	files := int(min(openFiles, math.MaxInt32))
-	if files == 0 {
-		files = math.MaxInt32
-	}
+	files := cmp.Or(int(min(openFiles, math.MaxInt32)), math.MaxInt32)
 	p := Plan{
 		Tables: min(files/16+1, maxTables), Deliveries: min(files/16+1, maxDeliveries), Handshakes: min(files/32+8, maxHandshakes),
 		Idle: min(files/2+1, maxIdleConns), Bytes: maxBytes, MaxBody: math.MaxInt64,

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -14,9 +15,7 @@ import (
 // acknowledged. It returns ErrCorrupt for any damage that can be distinguished from a torn tail
 // (docs/decisions/raft-log-format.md).
 func Open(fs vfs.FS, dir string, o Options) (l *Log, err error) {
-	if o.SegmentBytes == 0 {
-		o.SegmentBytes = 16 << 20
-	}
+	o.SegmentBytes = cmp.Or(o.SegmentBytes, 16<<20)
 	l = &Log{fs: fs, dir: dir, o: o}
 	defer func() {
 		if err != nil {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/fanfold/fanfold/cluster/atomicfile"
 )
 
 // segment is one file of the log.
@@ -109,13 +111,8 @@ func (l *Log) dropSpares() error {
 }
 
 func syncDir(fs vfs.FS, path string) error {
-	dir, err := fs.OpenDir(path)
-	if err != nil {
-		return fmt.Errorf("wal: %w", err)
-	}
-	if err := dir.Sync(); err != nil {
-		_ = dir.Close()
+	if err := atomicfile.SyncDir(fs, path); err != nil {
 		return fmt.Errorf("wal: sync %s: %w", path, err)
 	}
-	return dir.Close()
+	return nil
 }

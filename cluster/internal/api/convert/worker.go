@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"cmp"
 	"crypto/rand"
 
 	"github.com/fanfold/fanfold/fsm"
@@ -14,10 +15,7 @@ func ParseHello(h *apiv1.Hello) (*fsmpb.OpenSession, error) {
 	if err != nil {
 		return nil, err
 	}
-	ttl := h.GetTtlMs()
-	if ttl == 0 {
-		ttl = ttlDefaultMS
-	}
+	ttl := cmp.Or(h.GetTtlMs(), ttlDefaultMS)
 	nonce := h.GetNonce()
 	if len(nonce) == 0 {
 		nonce = make([]byte, 16)
