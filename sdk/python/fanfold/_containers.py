@@ -26,17 +26,19 @@ def at(part: str, convert: Callable[[Any], Any], value: Any) -> Any:
         raise e.within(part) from None
 
 
-def _each(convert: Callable[[Any], Any], items: Iterable[Any]) -> list[Any]:
+def _each(convert: Callable[[Any], Any], keeps: frozenset[type], items: Iterable[Any]) -> list[Any]:
     done: list[Any] = []
     try:
         for item in items:
-            done.append(convert(item))
+            done.append(item if type(item) in keeps else convert(item))
     except Mismatch as e:
         raise e.within(f"[{len(done)}]") from None
     return done
 
 
 def _items(value: object) -> Iterable[Any]:
+    if type(value) is list:  # checks against abstract classes are slow
+        return value
     if isinstance(value, (str, bytes, Mapping)) or not isinstance(value, Iterable):
         raise expected("a list", value)
     if isinstance(value, Iterator) and (consumed := _consumed.get(None)) is not None:
@@ -48,7 +50,7 @@ def collection(kind: type, item: Converter) -> Converter:
     """A list, set or tuple of any length."""
 
     def encode(value: Any) -> list[Any]:
-        items = _each(item.encode, _items(value))
+        items = _each(item.encode, item.keeps, _items(value))
         if isinstance(value, (set, frozenset)):
             # Set order differs between processes, and idempotency keys compare inputs.
             items.sort(key=json.dumps)
@@ -56,7 +58,7 @@ def collection(kind: type, item: Converter) -> Converter:
 
     def decode(doc: Any) -> Any:
         # Go writes an empty slice as null.
-        return kind(() if doc is None else _each(item.decode, _items(doc)))
+        return kind(() if doc is None else _each(item.decode, item.keeps, _items(doc)))
 
     return Converter(encode, decode, "list", kind, (item,))
 
@@ -74,6 +76,9 @@ def fixed_tuple(parts: Sequence[Converter]) -> Converter:
 
 def mapping(kind: type, key: Converter, item: Converter) -> Converter:
     """A dict. Keys that are not strings in JSON, such as integers, are written as their text."""
+
+    kept_keys = key.keeps & {str}
+    kept_items = item.keeps
 
     def decode_key(text: str) -> Any:
         try:
@@ -97,9 +102,15 @@ def mapping(kind: type, key: Converter, item: Converter) -> Converter:
         return text
 
     def convert(value: Any, of_key: Callable[[Any], Any], of_item: Callable[[Any], Any]) -> Any:
-        if not isinstance(value, Mapping):
+        if not isinstance(value, (dict, Mapping)):  # dict is found much faster
             raise expected("a dict", value)
-        done = {of_key(k): at(f"[{k!r:.40}]", of_item, v) for k, v in value.items()}
+        done = {}
+        for k, v in value.items():
+            name = k if type(k) in kept_keys else of_key(k)
+            try:
+                done[name] = v if type(v) in kept_items else of_item(v)
+            except Mismatch as e:
+                raise e.within(f"[{k!r:.40}]") from None
         if len(done) != len(value):
             raise Mismatch("two keys have the same form in JSON")
         return done

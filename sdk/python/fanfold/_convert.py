@@ -51,18 +51,18 @@ def convert(what: str, direction: Callable[[Any], Any], value: Any) -> Any:
 
 def _plain(value: Any) -> Any:
     """Without a hint the receiver could not restore anything but JSON's own types."""
-    if value is None or isinstance(value, (str, int)):
-        return value
-    if isinstance(value, float):
-        return SCALARS[float].encode(value)
-    if isinstance(value, (list, tuple)):
-        return _PLAIN_LIST.encode(value)
     if isinstance(value, dict):
         return _PLAIN_DICT.encode(value)
+    if isinstance(value, (list, tuple)):
+        return _PLAIN_LIST.encode(value)
+    if isinstance(value, float):
+        return SCALARS[float].encode(value)
+    if value is None or isinstance(value, (str, int)):
+        return value
     raise Mismatch(f"{type(value).__name__} is not a JSON type: add a type hint for it")
 
 
-PLAIN = Converter(_plain, with_floats, "any")
+PLAIN = Converter(_plain, with_floats, "any", keeps=frozenset([type(None), bool, int, str]))
 _PLAIN_LIST = collection(list, PLAIN)
 _PLAIN_DICT = mapping(dict, PLAIN, PLAIN)
 

@@ -41,6 +41,9 @@ class Converter(NamedTuple):
     parts: tuple[Any, ...] = ()
     hint: Any = None  # None if it has type variables
     fields: Mapping[str, Converter] | None = None  # that a dataclass or named tuple sends
+    # Both directions return a value of exactly these classes as it is. Containers then skip the
+    # call, which costs more than writing the value as JSON.
+    keeps: frozenset[type] = frozenset()
 
     def way(self, decoding: bool) -> Callable[[Any], Any]:
         return self.decode if decoding else self.encode
@@ -67,7 +70,7 @@ def _exact(kind: type) -> Converter:
             raise expected(kind.__name__, value)
         return value
 
-    return Converter(check, check)
+    return Converter(check, check, keeps=frozenset([kind]))
 
 
 def _encode_int(value: Any) -> int:
@@ -203,7 +206,7 @@ SCALARS: dict[Any, Converter] = {
     type(None): scalar(_exact(type(None)), None),
     bool: scalar(_exact(bool), False, True),
     str: scalar(_exact(str), "text"),
-    int: scalar(Converter(_encode_int, _decode_int), 1000),
+    int: scalar(Converter(_encode_int, _decode_int, keeps=frozenset([int])), 1000),
     float: scalar(Converter(_encode_float, _decode_float), 0.1),
     bytes: scalar(_bytes(bytes), b"hi"),
     bytearray: scalar(_bytes(bytearray), bytearray(b"hi")),
