@@ -30,7 +30,11 @@ def same(a: Any, b: Any, private: bool = True) -> bool:
     """
     if a is b:
         return True
-    if _is_record(a) or _is_record(b):
+    # Most parts of a value are scalars and lists, and ruling out a record costs more than ==.
+    kind = type(a) if type(a) is type(b) else None
+    if kind in _SCALARS:
+        return bool(a == b)
+    if kind is not list and (_is_record(a) or _is_record(b)):
         return type(a) is type(b) and _same_fields(a, b, private)
     if isinstance(a, (list, tuple)) and isinstance(b, (list, tuple)):
         return len(a) == len(b) and all(map(same, a, b, repeat(private)))
@@ -109,27 +113,26 @@ def is_scratch(field: dataclasses.Field[Any]) -> bool:
 def _is_record(value: Any) -> bool:
     kind = type(value)
     named_tuple = isinstance(value, tuple) and hasattr(kind, "_fields")
-    return named_tuple or dataclasses.is_dataclass(kind) or is_model(kind)
+    return named_tuple or is_model(kind) or dataclasses.is_dataclass(kind)
 
 
 def _same_fields(a: Any, b: Any, private: bool) -> bool:
-    alike = functools.partial(same, private=private)
     if isinstance(a, tuple):
-        return all(map(alike, a, b))
+        return all(map(same, a, b, repeat(private)))
     if not is_model(type(a)):
+        alike = functools.partial(same, private=private)
         return all(
             (alike if f.init else recreated)(getattr(a, f.name, None), getattr(b, f.name, None))
             for f in dataclasses.fields(a)
             if not is_scratch(f)
         )
+    for name, field in type(a).model_fields.items():
+        x, y = a.__dict__.get(name), b.__dict__.get(name)
+        if not (same(x, y, private) or (field.exclude and recreated(x, y))):
+            return False
+    x, y = a.model_extra or {}, b.model_extra or {}
+    if (x or y) and not same(x, y, private):
+        return False
     ours, theirs = a.__pydantic_private__ or {}, b.__pydantic_private__ or {}
     attributes = ours.keys() | theirs.keys() if private else ()
-    return (
-        all(
-            alike(x := a.__dict__.get(name), y := b.__dict__.get(name))
-            or (field.exclude and recreated(x, y))
-            for name, field in type(a).model_fields.items()
-        )
-        and alike(a.model_extra or {}, b.model_extra or {})
-        and all(recreated(ours.get(name), theirs.get(name)) for name in attributes)
-    )
+    return all(recreated(ours.get(name), theirs.get(name)) for name in attributes)

@@ -16,6 +16,8 @@ from ._records import misspelled, note_misnamed
 from ._scalars import Converter, Mismatch, expected
 from ._warnings import warn_once
 
+_SEARCHED = (dict, list, Rounded)  # the parts of a document in which _pairs can find something
+
 
 def model(kind: Any) -> Converter:
     def decode(doc: Any) -> Any:
@@ -89,7 +91,9 @@ def _member_names(value: Any, members: dict[str, Any]) -> dict[str, str]:
     names = {}
     for name, field in type(value).model_fields.items():
         aliases = (field.serialization_alias, field.validation_alias)
-        names[name] = next((a for a in aliases if isinstance(a, str) and a in members), name)
+        names[name] = name
+        if aliases != (None, None):
+            names[name] = next((a for a in aliases if isinstance(a, str) and a in members), name)
     return names
 
 
@@ -109,11 +113,15 @@ def _pairs(value: Any, doc: Any) -> Iterator[tuple[Any, Any]]:
             if is_model(kind):
                 yield value, doc
             names = _member_names(value, doc).items()
-            parts = [(attribute(value, name), doc.get(member)) for name, member in names]
+            parts = [
+                (attribute(value, name), doc[member])
+                for name, member in names
+                if isinstance(doc.get(member), _SEARCHED)
+            ]
         elif isinstance(value, dict) and value.keys() == doc.keys():
             parts = [(value[key], doc[key]) for key in doc]
         elif isinstance(value, dict) and len(value) == len(doc):  # keys that are not strings
             parts = zip(value.values(), doc.values(), strict=True)
     for part, members in parts:
-        if isinstance(members, (dict, list, Rounded)):
+        if isinstance(members, _SEARCHED):
             yield from _pairs(part, members)
