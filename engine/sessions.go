@@ -35,6 +35,9 @@ type session struct {
 	// resumedIndex is the log index at which a worker that does not report lost leases last
 	// reconnected.
 	resumedIndex atomic.Uint64
+	// drained is closed when this leader has applied the session's first DrainSession.
+	drained     chan struct{}
+	drainedOnce sync.Once
 
 	liveness
 	progress    progressBoard
@@ -65,7 +68,7 @@ func (s *sessions) load(all []fsm.SessionView, now time.Duration) {
 func (s *sessions) add(
 	id uint64, namespace string, of scope, ttl time.Duration, slots int, now time.Duration,
 ) *session {
-	sess := &session{id: id, namespace: namespace, scope: of, ttl: ttl, slots: slots}
+	sess := &session{id: id, namespace: namespace, scope: of, ttl: ttl, slots: slots, drained: make(chan struct{})}
 	sess.lastHeard.Store(int64(now))
 	if len(s.byID) == 0 {
 		s.lastCheck = now

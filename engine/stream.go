@@ -156,7 +156,22 @@ func (s *Stream) EndDrain(ctx context.Context) error { return s.drain(ctx, true)
 func (s *Stream) drain(ctx context.Context, stopped bool) error {
 	_, _, err := s.e.executeOne(For(ctx, s.namespace()), urgent, &fsmpb.Command{Kind: &fsmpb.Command_DrainSession{
 		DrainSession: &fsmpb.DrainSession{Session: s.Session(), Stopped: stopped}}})
+	if sess := s.session.Load(); err == nil {
+		sess.drainedOnce.Do(func() { close(sess.drained) })
+	}
 	return err
+}
+
+// DrainStarts returns a channel that is closed when the session starts to drain. It is nil if that
+// has happened already, or the worker would poll in a tight loop while its last tasks run.
+func (s *Stream) DrainStarts() <-chan struct{} {
+	drained := s.session.Load().drained
+	select {
+	case <-drained:
+		return nil
+	default:
+		return drained
+	}
 }
 
 // Announce stores the worker's description (fsmpb.Announce) for a session that was opened before

@@ -93,10 +93,13 @@ func (w *workerConn) supervisedResponse(o *engine.Outgoing, held []fsm.Fence) *a
 	return res
 }
 
-// gather waits until there are grants, or revocations that the worker does not know yet.
+// gather waits until there are grants, or revocations that the worker does not know yet. The start
+// of a drain ends the wait too, because the worker cannot stop before its poll returns.
 func (w *workerConn) gather(ctx context.Context, wait time.Duration, known map[fsm.Fence]bool) (all engine.Outgoing, err error) {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
+	drainStarts := w.out.DrainStarts()
+	draining := false
 	for {
 		var o engine.Outgoing
 		if err := w.out.Take(&o); err != nil {
@@ -106,11 +109,14 @@ func (w *workerConn) gather(ctx context.Context, wait time.Duration, known map[f
 			return all, err
 		}
 		all.Grants, all.Revokes = o.Grants, append(all.Revokes, o.Revokes...)
-		if len(o.Grants) > 0 || slices.ContainsFunc(o.Revokes, func(r fsm.Revoke) bool { return !known[r.Fence] }) {
+		hasNewRevoke := slices.ContainsFunc(o.Revokes, func(r fsm.Revoke) bool { return !known[r.Fence] })
+		if draining || len(o.Grants) > 0 || hasNewRevoke {
 			return all, nil
 		}
 		select {
 		case <-w.out.Ready():
+		case <-drainStarts:
+			draining = true // take once more, or the worker would leave without its last grants
 		case <-timer.C:
 			return all, nil
 		case <-nodeStopping(ctx):
