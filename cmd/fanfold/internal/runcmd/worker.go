@@ -167,7 +167,7 @@ func workerExecCmd(a *cli.App) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.SetInterspersed(false) // flags after the command belong to the command
-	flags.Var(lastTask{&task, a}, "task", "name of the task to run")
+	flags.Var(oneTask{&task}, "task", "name of the task to run")
 	flags.BoolVar(&allow, "allow-commands", false, "run commands submitted with --remote, one per CPU at a time")
 	flags.StringVar(&queue, "queue", "default", "queue to take tasks from")
 	userinput.CountVar(flags, &slots, "slots", 1, "omit the flag for the default", "number of commands to run concurrently")
@@ -192,19 +192,16 @@ func workerError(err error) error {
 	return err
 }
 
-// lastTask is the flag --task, which warns if it is repeated.
-type lastTask struct {
-	name *string
-	app  *cli.App
-}
+// oneTask is the flag --task. If the last one won, the jobs of the others would never run.
+type oneTask struct{ name *string }
 
-func (t lastTask) String() string { return *t.name }
+func (t oneTask) String() string { return *t.name }
 
-func (lastTask) Type() string { return "string" }
+func (oneTask) Type() string { return "string" }
 
-func (t lastTask) Set(name string) error {
+func (t oneTask) Set(name string) error {
 	if *t.name != "" && *t.name != name {
-		fmt.Fprintf(t.app.Err, "warning: a worker runs one --task, the last: start another worker for %s\n", *t.name)
+		return fmt.Errorf("a worker runs one task: start another worker for %s", *t.name)
 	}
 	*t.name = name
 	return nil
