@@ -18,7 +18,7 @@ type sender struct {
 	progress   map[fence]*apiv1.Progress // unsent
 	flushTimer *time.Timer               // runs while log lines or progress are buffered
 	flushDue   bool                      // they have waited for flushInterval
-	// timedOutSize is that of the smallest large request of a polling worker that has timed out, or 0.
+	// timedOutSize is that of the latest large request of a polling worker that has timed out, or 0.
 	timedOutSize atomic.Int64
 }
 

@@ -50,8 +50,8 @@ func devCmd(a *cli.App) *cobra.Command {
 		Short: "Run a local development cluster, or the demo",
 		Long: `Runs a local cluster until Ctrl-C, and prints its addresses. A single node runs in this process;
 three or five run as separate processes. Data goes to a temporary directory that is removed on
-exit, unless you pass --data or --keep. --api and --raft set the first node's listen addresses;
---address and FANFOLD_ADDR affect only clients.
+exit, unless you pass --data or --keep. --api and --raft set the first node's listen addresses,
+and the others take every second port after --api. --address and FANFOLD_ADDR affect only clients.
 
 With --sample, also runs the workers and traffic of a small shop, with five incidents to find in
 the dashboard.
