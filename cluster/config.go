@@ -107,7 +107,7 @@ type Config struct {
 	// port always requires a token, unless Insecure is set. Default: none.
 	OwnerSecret string
 	// Private says that the node's only clients are in its own process, and have been closed when it
-	// stops. It then gives its connections no grace period.
+	// stops. It then gives its connections no grace period, so their goroutines may outlive it briefly.
 	Private bool
 	// BrowserHosts protects a loopback address from DNS rebinding. A browser that connects to it
 	// directly must use an IP address, localhost, the machine's or the advertised name, or one of

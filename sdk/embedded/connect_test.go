@@ -109,7 +109,7 @@ func tlsServer(t *testing.T, anyClient bool) sdk.ClientConfig {
 		return must(ca.Issue(authority.Member{Identity: who, Hosts: hosts}, time.Hour))
 	}
 	_, address := serverWith(t, cluster.Config{
-		NodeID: "n1", DataDir: t.TempDir(), AnyClient: anyClient, HeartbeatTimeout: electionDelay,
+		NodeID: "n1", DataDir: t.TempDir(), AnyClient: anyClient, HeartbeatTimeout: 100 * time.Millisecond,
 		Certificates: issue(certs.Identity{Role: certs.Node, Name: "n1"}, "127.0.0.1"),
 	})
 	own := issue(certs.Identity{Role: certs.Client, Name: "application"})

@@ -59,7 +59,7 @@ func (n *Node) nodeConfig(dir string, cfg Config) cluster.Config {
 		NodeID: nodeID, DataDir: dir, Logger: cfg.Logger, MemoryBytes: cfg.MemoryBytes, WebhookAllow: cfg.WebhookAllow,
 		StallTimeout: stallTimeout, Ballast: true, OnFatal: n.halt, Version: "embedded",
 		APIListener: n.network.listener, APIAdvertise: address, RaftAdvertise: noAddress, BrowserHosts: []string{"localhost"},
-		OwnerSecret: n.ownerSecret, Insecure: cfg.Insecure, Private: cfg.Listen == "",
+		OwnerSecret: n.ownerSecret, Insecure: cfg.Insecure,
 		DialAPI: func(ctx context.Context, address string) (net.Conn, error) {
 			return n.network.dial(ctx, "tcp", address)
 		},
