@@ -260,7 +260,7 @@ func (c commandLine) during(step plotStep) plotStep {
 // pickPorts sets $API and $RAFT, once.
 func (p *plot) pickPorts() {
 	if p.vars["API"] == "" {
-		ports, err := child.Ports(2)
+		ports, err := devPorts()
 		p.must(err)
 		p.vars["API"] = ports[0]
 		p.vars["RAFT"] = ports[1]

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 
@@ -13,9 +14,20 @@ import (
 
 // address: sets $FANFOLD_ADDR to a free port.
 func scriptAddress(ts *testscript.TestScript, neg bool, args []string) {
-	ports, err := child.Ports(1)
+	ports, err := devPorts()
 	ts.Check(err)
 	ts.Setenv("FANFOLD_ADDR", ports[0])
+}
+
+// devPorts returns five consecutive addresses. `dev --nodes 3` takes the third and the fifth by
+// itself, so no other test may get them.
+func devPorts() ([]string, error) {
+	for {
+		ports, err := child.Ports(5)
+		if err != nil || netip.MustParseAddrPort(ports[4]).Port() == netip.MustParseAddrPort(ports[0]).Port()+4 {
+			return ports, err
+		}
+	}
 }
 
 // spike CHART: clicks on the tallest bar of the chart with that title, with the mouse.
