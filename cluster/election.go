@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 )
 
-// This file makes failover faster than Raft's own timers, in two cases.
+// This file makes a sole voter's start, and two kinds of failover, faster than Raft's own timers.
 //
 // When the leader's host dies, no connection is closed. Raft's followers check for heartbeats at
 // random intervals of one to two timeouts, and no node is elected until a majority has checked.

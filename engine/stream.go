@@ -162,8 +162,8 @@ func (s *Stream) drain(ctx context.Context, stopped bool) error {
 	return err
 }
 
-// DrainStarts returns a channel that is closed when the session starts to drain. It is nil if that
-// has happened already, or the worker would poll in a tight loop while its last tasks run.
+// DrainStarts returns a channel that is closed when the session starts to drain. Afterwards it
+// returns nil, because a closed channel would end every poll at once while the last tasks run.
 func (s *Stream) DrainStarts() <-chan struct{} {
 	drained := s.session.Load().drained
 	select {

@@ -8,9 +8,9 @@ import (
 )
 
 // A client repeats a failing download, or the upload of a large input, until its context ends. Its
-// other calls may work meanwhile, as behind a proxy that limits the size of requests, so nothing else
-// would say why it makes no progress. A worker uploads its results itself, and shares only the limit
-// on these warnings.
+// other calls may work meanwhile, as behind a proxy that limits the size of requests, so nothing
+// else would say why it makes no progress. A worker uploads its results itself, and shares only the
+// limit on these warnings.
 
 const transferWarnEvery = time.Minute
 

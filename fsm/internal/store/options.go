@@ -81,10 +81,10 @@ func pebbleOptions(p *pacer, o *Options, h *health, b *backpressure) *pebble.Opt
 	// over them, so compacting for their sake costs more than it saves. Reclaim frees the space of
 	// large deletions instead.
 	po.Experimental.TombstoneDenseCompactionThreshold = -1
-	// Most lookups are for absent keys, which the filter answers without reading a block. Get
-	// ignores it in the last level. An iterator could use it there, and then finds a key absent four
-	// times as fast. But it takes a seventh longer for recent keys, and twice as long for present ones
-	// once the filters exceed the cache. See BenchmarkGet.
+	// Most lookups are for absent keys, which the filter answers without reading a block. Get ignores
+	// it in the last level. An iterator with UseL6Filters finds a key absent there four times as fast.
+	// But it takes a seventh longer for recent keys, and nearly twice as long for present ones once the
+	// filters exceed the cache.
 	po.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
 	po.Levels[0].Compression = func() *sstable.CompressionProfile { return sstable.NoCompression }
 	po.Levels[1].Compression = func() *sstable.CompressionProfile { return sstable.FastestCompression }

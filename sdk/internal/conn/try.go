@@ -23,8 +23,8 @@ var errReplaced = errors.New("sdk: the node is not responding, and another node 
 // The node may still apply the change, which is why every call is idempotent.
 const TryTimeout = 5 * time.Second
 
-// TransferWarnAfter is how long the transfer of a large value may fail before a warning. It outlasts
-// a failover.
+// TransferWarnAfter is how long the transfer of a large value may fail before a warning. It
+// outlasts a failover.
 const TransferWarnAfter = 5 * time.Second
 
 // Try runs the nth try of a call to base, counting from 0. It cancels f's context after timeout, or

@@ -1,5 +1,5 @@
-// Package invariants decides whether the nodes of package sdktest check their whole state after each
-// log entry. That finds bugs of Fanfold, not of an application, and makes a test many times slower.
+// Package invariants decides whether the nodes of sdktest check their whole state after each log
+// entry. That finds bugs of Fanfold, not of an application, and makes a test many times slower.
 package invariants
 
 import "runtime/debug"

@@ -87,9 +87,9 @@ func (e *localExecutor) start(ctx context.Context, _ string) {
 	}()
 }
 
-// prefetch keeps a slot from idling while the outcome of its short command is committed. A prefetched
-// command may be overtaken, or start after enough have succeeded. So a run does without if it is
-// sequential, or may end early.
+// prefetch keeps a slot from idling while the outcome of its short command is committed. A
+// prefetched command may be overtaken, or start after enough have succeeded. So a run does without
+// if it is sequential, or may end early.
 func (e *localExecutor) prefetch() int {
 	if r := e.runner; r.Parallel > 1 && r.Need == (Amount{}) && r.Halt.On == "" {
 		return r.Parallel

@@ -101,9 +101,9 @@ func awaitJob(ctx context.Context, a *cli.App, client *apiclient.Client, namespa
 	return printResult(ctx, a, client, answer)
 }
 
-// awaitCompensation waits until a finished job is compensated, or its compensation is stuck. A retry
-// would be rejected before that. One compensation job can follow another: first for the losers of a
-// race, then for the rest.
+// awaitCompensation waits until a finished job is compensated, or its compensation is stuck. A
+// retry would be rejected before that. One compensation job can follow another: first for the
+// losers of a race, then for the rest.
 func awaitCompensation(ctx context.Context, a *cli.App, client *apiclient.Client, job *apiv1.JobStatus) error {
 	request := &apiv1.GetJobRequest{Id: job.GetId(), Namespace: job.GetNamespace()}
 	awaited := ""
